@@ -86,6 +86,14 @@ export async function createApp(
       const { restateClusterAt } = await import('./engines/restate/connect.ts');
       return opened(restateClusterAt(address, readRequestTimeout(values), route));
     },
+    openKubernetes: async (request) => {
+      const { discover } = await import('./engines/restate/drivers/kubernetes/discover.ts');
+      const { GrpcRestateCluster } = await import('./engines/restate/restateCluster.ts');
+      const discovery = opened(await discover(request, context));
+      const { addresses, resolve } = discovery;
+      const requestTimeoutMs = readRequestTimeout(values);
+      return { discovery, cluster: opened(new GrpcRestateCluster({ addresses, resolve, requestTimeoutMs })) };
+    },
     connect: async (request) => await connectWith(await loadOnce(), request?.create),
     connectTo: async (file, request) =>
       await connectWith(await loadConfig({ config: file }, {}, io.cwd), request?.create),

@@ -42,11 +42,15 @@ spec:
             readOnlyRootFilesystem: true
           volumeMounts:
             - { name: config, mountPath: /etc/vlog-dr, readOnly: true }
+            - { name: keys, mountPath: /etc/vlog-dr-keys, readOnly: true }
             - { name: state, mountPath: /var/lib/vlog-dr }
             - { name: tmp, mountPath: /tmp }
       volumes:
         - name: config
           configMap: { name: vlog-dr }
+        # The signing key and the age identity. With the default mode, every user could read them, and they are refused.
+        - name: keys
+          secret: { secretName: vlog-dr-keys, optional: true, defaultMode: 288 } # 0440
         - name: state
           emptyDir: {}
         - name: tmp

@@ -6,6 +6,7 @@ import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../engi
 import type { AnyConnection, Connection } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
 import type { RegisterKeep, RestateCluster } from '../engines/restate/Cluster.ts';
+import type { Discovery, DiscoveryRequest } from '../engines/restate/drivers/kubernetes/discover.ts';
 import type { ThrowAwayRestate } from '../engines/restate/throwAway.ts';
 import type { InventoryItem, LogServer, StoppedServer } from '../log/LogServer.ts';
 import type { MetaStore } from '../log/MetaStore.ts';
@@ -164,6 +165,8 @@ export interface Stores {
 export interface Endpoints {
   /** Opens a Restate cluster from a single address, before a configuration exists. */
   openRestate(address: string, route?: Pick<RestateConfig, 'dial' | 'tls'>): Promise<RestateCluster>;
+  /** Finds the Restate pods of a Kubernetes namespace, and opens their cluster through port-forwards. */
+  openKubernetes(request: DiscoveryRequest): Promise<{ cluster: RestateCluster; discovery: Discovery }>;
   /** Opens a LogServer from its address, before a configuration exists. */
   openLogServer(url: string): Promise<LogServer>;
   /** Opens a repository from its address, before a configuration exists. Never creates one. */

@@ -197,6 +197,11 @@ export const ERROR_CATALOGUE = {
     exit: EXIT.unreachable,
     hint: 'Start the servers named above, or plan without them.',
   },
+  E_NODE_CONTROL: {
+    title: 'A node could not be stopped, changed or started',
+    exit: EXIT.unreachable,
+    hint: 'Fix the cause, and then resume the run or repeat the command. `vlog-dr doctor` checks the access to every node.',
+  },
   E_OUTCOME_UNKNOWN: {
     title: 'The outcome of the request is unknown',
     exit: EXIT.attention,

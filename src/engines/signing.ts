@@ -92,10 +92,17 @@ const LOST =
 
 async function readSecret(file: string, what: string): Promise<string> {
   const text = readCredential(file, what, LOST);
-  const { mode } = await stat(file);
-  if ((mode & 0o077) === 0) return text;
+  if (isPrivate(await stat(file))) return text;
   throw new DrError('E_CONFIG', {
     message: `Other users of this machine can read the ${what} ${file}. The cluster was not contacted.`,
     hint: `Run \`chmod 600 ${file}\`. If the file may have been read already, see "A key was stolen" in docs/operations/backup.md.`,
   });
+}
+
+/**
+ * A file that root owns may also be readable by its group. That is how root gives a key to a service: Kubernetes does it
+ * with `fsGroup`, and systemd with `LoadCredential`.
+ */
+export function isPrivate({ mode, uid }: { readonly mode: number; readonly uid: number }): boolean {
+  return (mode & (uid === 0 ? 0o037 : 0o077)) === 0;
 }

@@ -2,6 +2,7 @@ import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe } from 'vitest';
+import { findRemotePrograms } from './remote/processes.ts';
 import { findGateway } from './s3/packages.ts';
 
 /**
@@ -18,6 +19,7 @@ interface External {
 const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
   azurite: { find: findAzurite, howToGet: 'run .ci/install-azurite' },
+  remote: { find: findRemotePrograms, howToGet: 'run .ci/install-remote, and the tests, as root' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
 };

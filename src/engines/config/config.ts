@@ -80,7 +80,7 @@ export interface RestateConfig extends CommonConfig {
   readonly nodes: NonNullable<RestateConfigInput['nodes']>;
   /** Present if all nodes run on this machine and vlog-dr may start and stop them. */
   readonly localRunDir?: string;
-  /** How an operator stops and starts nodes that run elsewhere. */
+  /** How nodes that run elsewhere are stopped and started. */
   readonly processControl: ProcessControl;
   /** The location of the engine's own partition snapshots. */
   readonly partitionSnapshots?: RepositoryConfig;
@@ -88,10 +88,17 @@ export interface RestateConfig extends CommonConfig {
   readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string };
 }
 
-export type ProcessControl =
-  | { readonly kind: 'systemd'; readonly unit: string }
-  | { readonly kind: 'docker' }
-  | { readonly kind: 'kubernetes'; readonly namespace: string; readonly operatorNamespace: string };
+export type ProcessControl = SystemdControl | DockerControl | KubernetesControl | HooksControl;
+
+type ControlInput<Kind> = Extract<RestateConfigInput['processControl'], { readonly kind: Kind }>;
+
+export type SystemdControl = ControlInput<'systemd'> & { readonly unit: string };
+export type DockerControl = ControlInput<'docker'>;
+export type KubernetesControl = ControlInput<'kubernetes'> & { readonly namespace: string };
+/** The hooks run in `directory`, which holds the configuration file. */
+export type HooksControl = ControlInput<'hooks'> & { readonly directory: string };
+export type SshConfig = NonNullable<SystemdControl['ssh']>;
+export type KubernetesTarget = Pick<KubernetesControl, 'namespace' | 'context' | 'kubeconfig'>;
 
 export type AnyConfig = Config | RestateConfig;
 

@@ -61,6 +61,7 @@ export function draftRestateConfig(draft: {
   readonly access?: Pick<RestateConfigInput, 'dial' | 'caFile' | 'certFile' | 'keyFile'>;
   readonly nodes: readonly { readonly name: string; readonly address: string; readonly dataDir?: string }[];
   readonly metaStore: RestateConfigInput['metaStore'];
+  readonly processControl?: RestateConfigInput['processControl'];
   readonly repository?: string;
 }): string {
   const { name, fingerprint, addresses, nodes, metaStore, repository } = draft;
@@ -71,6 +72,7 @@ export function draftRestateConfig(draft: {
     ...draft.access,
     metaStore,
     ...(nodes.length === 0 ? {} : { nodes }),
+    processControl: draft.processControl,
     ...(repository === undefined ? {} : { repository: { url: repository } }),
   };
   const hint =

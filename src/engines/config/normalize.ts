@@ -289,7 +289,7 @@ export function normalizeRestate(
     addresses: addresses.map(bare),
     ...(input.dial && { dial: input.dial }),
     metaStore: resolveRestateStore(input, overrides.metaStore, context, problems),
-    processControl: resolveProcessControl(input),
+    processControl: resolveProcessControl(input, file),
     nodes: nodes.map((node) => ({
       ...node,
       address: bare(node.address),
@@ -307,17 +307,17 @@ export function normalizeRestate(
   };
 }
 
-function resolveProcessControl({ processControl, cluster }: RestateConfigInput): ProcessControl {
-  switch (processControl?.kind) {
-    case 'docker':
-      return { kind: 'docker' };
-    case 'kubernetes': {
-      const { namespace = cluster.name, operatorNamespace = 'restate-operator' } = processControl;
-      return { kind: 'kubernetes', namespace, operatorNamespace };
-    }
-    default:
-      return { kind: 'systemd', unit: processControl?.unit ?? 'restate-server' };
-  }
+function resolveProcessControl(
+  { processControl: control = { kind: 'systemd' }, cluster }: RestateConfigInput,
+  file: (path: string) => string,
+): ProcessControl {
+  if (control.kind === 'hooks') return { ...control, directory: file('.') };
+  if (control.kind === 'kubernetes')
+    return { namespace: cluster.name, ...control, ...pathsIn(control, ['kubeconfig'], file) };
+  const ssh = control.ssh && {
+    ssh: { ...control.ssh, ...pathsIn(control.ssh, ['identityFile', 'configFile'], file) },
+  };
+  return control.kind === 'docker' ? { ...control, ...ssh } : { unit: 'restate-server', ...control, ...ssh };
 }
 
 function resolveRestateStore(

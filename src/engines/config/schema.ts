@@ -249,6 +249,70 @@ export const clusterConfigSchema = z.strictObject({
 });
 export type ClusterConfigInput = Frozen<z.infer<typeof clusterConfigSchema>>;
 
+/** ssh substitutes these words into the `ProxyCommand` of its configuration, which a shell runs. */
+const sshWord = z.string().regex(/^\w[\w.:@-]{0,254}$/, 'expected letters, digits, and any of . : @ - _');
+const automatic = z
+  .boolean()
+  .exactOptional()
+  .describe('Whether vlog-dr carries out the steps itself, instead of printing commands. Default: false.');
+const sudo = z
+  .boolean()
+  .exactOptional()
+  .describe('Whether to run every command with `sudo -n`. Default: false.');
+const sshSchema = z.strictObject({
+  user: sshWord.exactOptional().describe('The user on the hosts of the nodes.'),
+  port: z.number().int().min(1).max(65_535).exactOptional().describe('The port of sshd.'),
+  identityFile: path.exactOptional().describe('The private key.'),
+  configFile: path.exactOptional().describe('The configuration file of ssh. Default: `~/.ssh/config`.'),
+});
+const hook = z.array(path, 'expected a list: the program, then its arguments').min(1);
+
+const processControlSchema = z.discriminatedUnion(
+  'kind',
+  [
+    z.strictObject({
+      kind: z.literal('systemd'),
+      automatic,
+      unit: unitName.exactOptional().describe('The systemd unit. Default: `restate-server`.'),
+      userUnit: z.boolean().exactOptional().describe('Whether to use `systemctl --user`. Default: false.'),
+      ssh: sshSchema.exactOptional().describe("Settings that override ssh's own configuration."),
+      sudo,
+    }),
+    z.strictObject({
+      kind: z.literal('docker'),
+      automatic,
+      ssh: sshSchema
+        .exactOptional()
+        .describe("If set, even to `{}`, `docker` runs on each node's host instead of this machine."),
+      sudo,
+    }),
+    z.strictObject({
+      kind: z.literal('kubernetes'),
+      automatic,
+      namespace: name.exactOptional().describe("The namespace of the nodes. Default: the cluster's name."),
+      context: path.exactOptional().describe('The kubeconfig context. Default: the current one.'),
+      kubeconfig: path.exactOptional().describe('The kubeconfig file. Default: the one that kubectl uses.'),
+      portForward: z
+        .boolean()
+        .exactOptional()
+        .describe('Whether to reach the nodes through the API server. Default: false.'),
+      operatorNamespace: name
+        .exactOptional()
+        .describe("Ignored, because Restate's operator is never changed."),
+    }),
+    z.strictObject({
+      kind: z.literal('hooks'),
+      status: hook.describe('A command that prints `running`, `stopped` or `unreachable`.'),
+      stop: hook.describe('A command that stops the node, so that it stays stopped.'),
+      start: hook.describe('A command that starts the node.'),
+      shell: hook.describe(
+        "A command that runs `sh` with access to the node's directory, and passes on its input.",
+      ),
+    }),
+  ],
+  'expected systemd, docker, kubernetes or hooks',
+);
+
 /** A Restate cluster. Its logs are not configured here, because vlog-dr reads their settings from the nodes. */
 export const restateConfigSchema = z.strictObject({
   driver: z.literal('restate'),
@@ -298,37 +362,22 @@ export const restateConfigSchema = z.strictObject({
         container: name
           .exactOptional()
           .describe('The Docker container, if its name differs from that of the node.'),
+        pod: name.exactOptional().describe('The Kubernetes pod, if its name differs from that of the node.'),
+        unit: unitName
+          .exactOptional()
+          .describe('The systemd unit, if it differs from `processControl.unit`.'),
+        host: sshWord
+          .exactOptional()
+          .describe('The host name or alias for ssh and hooks. Default: the host in `address`.'),
       }),
     )
     .max(1_000)
     .exactOptional()
     .describe('The nodes, for recoveries that stop them or read their directories.'),
   localRunDir: path.exactOptional().describe(LOCAL_RUN_DIR),
-  processControl: z
-    .discriminatedUnion(
-      'kind',
-      [
-        z.strictObject({
-          kind: z.literal('systemd'),
-          unit: unitName.exactOptional().describe('The systemd unit. Default: `restate-server`.'),
-        }),
-        z.strictObject({ kind: z.literal('docker') }),
-        z.strictObject({
-          kind: z.literal('kubernetes'),
-          namespace: name
-            .exactOptional()
-            .describe("The namespace of the nodes. Default: the cluster's name."),
-          operatorNamespace: name
-            .exactOptional()
-            .describe("The namespace of Restate's operator. Default: `restate-operator`."),
-        }),
-      ],
-      'expected systemd, docker or kubernetes',
-    )
+  processControl: processControlSchema
     .exactOptional()
-    .describe(
-      'How the nodes are run, which determines the printed commands for stopping and starting them. Default: systemd.',
-    ),
+    .describe('How the nodes are stopped and started. Default: print the commands for systemd.'),
   repository: repositorySchema.exactOptional().describe('The backup repository.'),
   partitionSnapshots: repositorySchema
     .pick({ url: true, endpoint: true, region: true, pathStyle: true })

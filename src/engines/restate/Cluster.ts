@@ -204,10 +204,16 @@ export interface RestateCluster {
 export interface NodeLocation {
   readonly name: string;
   readonly address: string;
-  /** Set if the directory is known. It is a path on this machine only if the tool controls the node's process. */
+  /** Set if the directory is known. It is a path on the node's machine. */
   readonly dataDir?: string;
   /** Set if Docker runs the node under a different name. */
   readonly container?: string;
+  /** Set if the node's pod has a different name. */
+  readonly pod?: string;
+  /** Set if the node has its own systemd unit. */
+  readonly unit?: string;
+  /** Set if ssh reaches the node's machine under another name than the one in `address`. */
+  readonly host?: string;
 }
 
 /**
@@ -216,6 +222,8 @@ export interface NodeLocation {
  */
 export interface NodeControl {
   readonly controlledBy: 'tool' | 'operator';
+  /** Set if the tool controls nodes on other machines, for example to `systemd over ssh`. */
+  readonly through?: string;
   readonly locations: readonly NodeLocation[];
   /**
    * `in order` is a graceful shutdown: it may take a while, and the node's state is on disk afterwards. A log-server
@@ -232,6 +240,8 @@ export interface NodeControl {
   start(node: NodeLocation): Promise<void>;
   /** Reads from a stopped node's directory which node and cluster it belongs to. Never opens a database. */
   marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;
+  /** Explains why a recovery could not stop this node or change its directory; `undefined` if it could. */
+  findObstacle?(node: NodeLocation): Promise<string | undefined>;
 }
 
 /**

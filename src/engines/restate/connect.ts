@@ -8,10 +8,13 @@ import { credentialsIn, etcdOptions } from '../credentials.ts';
 import { type Context, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { from } from '../origin.ts';
 import type { NodeControl, RestateCluster } from './Cluster.ts';
+import { DriverNodeControl } from './drivers/DriverNodeControl.ts';
+import { openPlatform, type Platform } from './drivers/open.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
 import { LocalNodeControl } from './local.ts';
 import { GrpcNodeProbe } from './nodeProbe.ts';
 import { EvidenceNodeWatch } from './nodeWatch.ts';
+import { defaultDataDir } from './printedCommands.ts';
 import { OperatorNodeControl } from './processControl.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
 
@@ -20,7 +23,9 @@ export async function connectRestate(
   config: RestateConfig,
   context: Context,
 ): Promise<{ connection: RestateConnection; disconnect: () => Promise<void> }> {
-  const cluster = openCluster(config);
+  const platform = await openPlatform(config, context);
+  const cluster = openCluster(config, platform);
+  const processControl = openNodeControl(config, cluster, platform, context);
   const repository = await openConfiguredRepository(config, context.create, context.reporter);
   const { partitionSnapshots: node } = config;
   const partitionSnapshots = node && (await openRepositoryAt(node, false));
@@ -31,7 +36,7 @@ export async function connectRestate(
     engine: 'restate',
     config,
     cluster,
-    processControl: openNodeControl(config, cluster, context),
+    processControl,
     prompter,
     clock,
     random,
@@ -43,7 +48,9 @@ export async function connectRestate(
       reporter.warn(
         'No log can get a new segment, because a restore point is being created or was interrupted. If none is being created, run `vlog-dr restore-point release`.',
       );
+    if (processControl instanceof DriverNodeControl) processControl.close();
     await cluster.close();
+    await platform.close?.();
     await repository?.close();
     await partitionSnapshots?.close();
   };
@@ -60,13 +67,13 @@ export function restateClusterAt(
   return new GrpcRestateCluster({ addresses: [address], requestTimeoutMs, tls, dial: route.dial ?? {} });
 }
 
-function openCluster(config: RestateConfig): GrpcRestateCluster {
+function openCluster(config: RestateConfig, { resolve }: Platform): GrpcRestateCluster {
   const registers = openRegisters(config);
   return new GrpcRestateCluster({
     addresses: config.addresses,
     requestTimeoutMs: config.timeouts.requestMs,
     tls: credentialsIn(config.tls ?? {}),
-    ...omitUndefined({ dial: config.dial }),
+    ...omitUndefined({ dial: config.dial, resolve }),
     ...(registers === undefined ? {} : { registers }),
     ...(config.metaStore.kind === 'object-store' && { keepsObjects: true }),
   });
@@ -82,12 +89,21 @@ function openRegisters({ metaStore, timeouts }: RestateConfig): RegisterStore | 
 function openNodeControl(
   { nodes, localRunDir, addresses, processControl, stateDir, timeouts }: RestateConfig,
   { client }: GrpcRestateCluster,
+  { driver }: Platform,
   context: Context,
 ): NodeControl {
   const locations = nodes.length > 0 ? nodes : addresses.map((address) => ({ name: address, address }));
   const probe = new GrpcNodeProbe(client, locations, timeouts.requestMs);
   const watch = new EvidenceNodeWatch({ ...context, probe, stateDir });
-  return localRunDir === undefined
-    ? new OperatorNodeControl(locations, { ...context, processControl, watch })
-    : new LocalNodeControl(nodes, { clock: context.clock, runDir: localRunDir });
+  if (localRunDir !== undefined)
+    return new LocalNodeControl(nodes, { clock: context.clock, runDir: localRunDir });
+  const operator = new OperatorNodeControl(locations, { ...context, processControl, watch });
+  if (driver === undefined) return operator;
+  return new DriverNodeControl(nodes, {
+    ...context,
+    driver,
+    watch,
+    defaultDataDir: (name) => defaultDataDir(processControl, name),
+    stopUnreachable: (node) => operator.stop(node),
+  });
 }

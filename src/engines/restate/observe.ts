@@ -39,6 +39,8 @@ export interface RestateExtra {
   readonly backups: readonly string[];
   /** Directories of dead nodes. */
   readonly dataDirs: readonly string[];
+  /** Set by routine checks, which must not log in to the nodes' machines or create helper pods. */
+  readonly skipsRemoteDirectories?: boolean;
   /** Set if the plan builds the registers of an inspection, which give up no records. */
   readonly isInspection?: boolean;
   readonly stated: {
@@ -94,7 +96,9 @@ export async function observeRestate(
     cluster.partitions(),
     cluster.replicas(),
     cluster.sequencers(),
-    observeMarkers(processControl, extra.dataDirs),
+    extra.skipsRemoteDirectories && processControl.through
+      ? []
+      : observeMarkers(processControl, extra.dataDirs),
     cluster.signsOfLife(nodes),
   ]);
   const observed = describeNodes({

@@ -9,102 +9,7 @@ import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayo
 import { METADATA_DIRECTORY } from './local.ts';
 import { readMarker } from './marker.ts';
 import type { NodeWatch } from './nodeWatch.ts';
-
-/**
- * The shell commands, ready to paste, that an operator uses to stop a node, change its directory and start it again.
- */
-interface NodeCommands {
-  readonly where: string;
-  /** The node's data directory if the configuration names none. */
-  readonly dataDir: string;
-  /** Stops the node so that it stays stopped until `start`. */
-  readonly stop: readonly string[];
-  readonly start: readonly string[];
-  /** Wraps a shell script so that it runs with access to the stopped node's directory. */
-  offline(script: string): string;
-}
-
-function commandsFor(control: ProcessControl, node: NodeLocation): NodeCommands {
-  switch (control.kind) {
-    case 'systemd':
-      return withSystemd(control, node);
-    case 'docker':
-      return withDocker(node);
-    case 'kubernetes':
-      return withKubernetes(control, node);
-  }
-}
-
-function withSystemd(
-  { unit }: Extract<ProcessControl, { kind: 'systemd' }>,
-  { name }: NodeLocation,
-): NodeCommands {
-  return {
-    where: `On the host of ${name}`,
-    dataDir: `/var/lib/restate/${name}`,
-    stop: [shellText(['systemctl', 'stop', unit])],
-    start: [shellText(['systemctl', 'start', unit])],
-    offline: (script) => script,
-  };
-}
-
-/** The grace period in seconds, in which a node persists its state before it exits. */
-const GRACE = '60';
-
-function withDocker({ name, container = name }: NodeLocation): NodeCommands {
-  const image = `"$(docker inspect --format '{{.Config.Image}}' ${shellText([container])})"`;
-  return {
-    where: `On the host of ${name}`,
-    dataDir: `/restate-data/${name}`,
-    stop: [shellText(['docker', 'stop', '-t', GRACE, container])],
-    start: [shellText(['docker', 'start', container])],
-    // Use the node's own image, because another image might have to be pulled first.
-    offline: (script) =>
-      `docker run --rm --volumes-from ${shellText([container])} --entrypoint sh ${image} ${shellText(['-c', script])}`,
-  };
-}
-
-/** Restate's Kubernetes operator creates one StatefulSet `restate`, with a volume `storage` for each pod. */
-const STATEFUL_SET = 'restate';
-const MOUNTED_AT = '/restate-data';
-const USER = { runAsUser: 1_000, runAsGroup: 3_000, fsGroup: 2_000 };
-
-/**
- * A StatefulSet recreates a deleted pod, and the Kubernetes operator recreates a deleted StatefulSet, so both are
- * disabled while a node is stopped. The other pods keep running without them.
- */
-function withKubernetes(
-  { namespace, operatorNamespace }: Extract<ProcessControl, { kind: 'kubernetes' }>,
-  { name: pod }: NodeLocation,
-): NodeCommands {
-  const scaleOperator = (replicas: number) =>
-    `kubectl -n ${operatorNamespace} scale deployment --all --replicas=${replicas}`;
-  const inNamespace = `kubectl -n ${namespace}`;
-  const helper = `${pod}-volume`;
-  const overrides = JSON.stringify({
-    spec: {
-      securityContext: USER,
-      containers: [{ name: helper, volumeMounts: [{ name: 'storage', mountPath: MOUNTED_AT }] }],
-      volumes: [{ name: 'storage', persistentVolumeClaim: { claimName: `storage-${pod}` } }],
-    },
-  });
-  const image = `"$(kubectl get restatecluster ${namespace} -o jsonpath='{.spec.compute.image}')"`;
-  return {
-    where: `For pod ${pod}`,
-    dataDir: `${MOUNTED_AT}/${pod}`,
-    stop: [
-      scaleOperator(0),
-      `${inNamespace} delete statefulset ${STATEFUL_SET} --cascade=orphan --ignore-not-found`,
-      `${inNamespace} delete pod ${pod} --ignore-not-found`,
-    ],
-    start: [
-      "# Restate's operator recreates the StatefulSet, which starts all missing pods:",
-      scaleOperator(1),
-    ],
-    offline: (script) =>
-      `${inNamespace} run ${helper} --rm -i --restart=Never --image=${image} --override-type=strategic ${shellText(['--overrides', overrides])} --command -- ${shellText(['sh', '-c', script])}`,
-  };
-}
+import { commandsFor, defaultDataDir, type NodeCommands } from './printedCommands.ts';
 
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
@@ -157,13 +62,17 @@ export class OperatorNodeControl implements NodeControl {
   }
 
   async setDataAside(node: NodeLocation, runId: string): Promise<void> {
-    const aside = `data.${runId}.old`;
-    const move = `[ ! -e "$d" ] || mv "$d" ${aside}/ || exit`;
+    const [aside, partial] = [`data.${runId}.old`, `data.${runId}.partial.old`];
+    const move = `[ ! -e "$d" ] || mv "$d" ${partial}/ || exit`;
     const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
-    // If the operator runs the script twice, it must not move the data of the new node.
+    // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's data.
     this.#setAside(
       node,
-      shellText(['sh', '-c', `[ ! -e ${aside} ] || exit 0; mkdir ${aside} && ${loop}`]),
+      shellText([
+        'sh',
+        '-c',
+        `[ ! -e ${aside} ] || exit 0; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`,
+      ]),
       'all its old data',
     );
   }
@@ -184,11 +93,11 @@ export class OperatorNodeControl implements NodeControl {
    * directory.
    */
   #setAside(node: NodeLocation, script: string, what: string): string {
-    const dataDir = node.dataDir ?? commandsFor(this.#control, node).dataDir;
+    const dataDir = node.dataDir ?? defaultDataDir(this.#control, node.name);
     const own = ownDirectory(dataDir, node.name);
     this.#report(node, ({ offline }) => [
       `# while the node is stopped, move ${what} aside:`,
-      offline(`(cd ${shellText([own])} && ${script})`),
+      ...offline(`(cd ${shellText([own])} && ${script})`),
     ]);
     return own;
   }

@@ -13,6 +13,7 @@ import { cachedNodes } from '../../engines/restate/identity.ts';
 import { detectStoreKind } from '../../engines/restate/observe.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
 import type { DoctorCheck } from './clocks.ts';
+import { checkNodeAccess } from './nodeAccess.ts';
 
 interface RestateDoctorRequest {
   readonly cluster: RestateCluster;
@@ -39,7 +40,9 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
     await checkAdminApi(request),
     await checkStore(request),
     await checkBackups(request),
-    checkProcessControl(request),
+    request.processControl.through
+      ? await checkNodeAccess(request.processControl)
+      : checkProcessControl(request),
   ];
 }
 

@@ -10,6 +10,7 @@ export const init: readonly CommandSpec<App>[] = [
     examples: [
       'vlog-dr init --address https://s1:7070 --token-file token --ca-file ca.pem',
       'vlog-dr init --driver restate --address http://n1:5122',
+      'vlog-dr init --kubernetes restate --repository s3://backups/orders',
       'vlog-dr init --new --name orders --metastore https://m1:7071 --server s1=https://s1:7070',
       'vlog-dr init --from-repository s3://backups/orders',
     ],
@@ -17,6 +18,8 @@ export const init: readonly CommandSpec<App>[] = [
       ['--driver <KIND>', 'native (default) or restate'],
       ['--address <URL>', 'the address of any LogServer, or of any Restate node (port 5122)'],
       ['--etcd <URL>', 'Restate: an address of the etcd that holds its metadata; may be repeated', 'repeat'],
+      ['--kubernetes <NAMESPACE>', 'discover the Restate pods in NAMESPACE, or in NAMESPACE/STATEFULSET'],
+      ['--kube-context <NAME>', 'with --kubernetes: the kubeconfig context (default: the current one)'],
       ['--server <ID=URL>', 'the address of a LogServer; may be repeated', 'repeat'],
       ['--new', 'describe a new native cluster, from --name, --metastore and --server'],
       [

@@ -50,36 +50,27 @@ test('prints the commands for Docker, with the image and the container name of t
   expect(await told({ kind: 'docker' }, place)).toEqual([
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
     # stop the node and prevent it from restarting:
-    docker stop -t 60 shop-restate-1`,
+    if [ "$(docker inspect --format '{{.HostConfig.AutoRemove}}' shop-restate-1)" = true ]; then echo 'Not stopped: a container that was started with --rm would be deleted.'; else docker stop -t 60 shop-restate-1; fi`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
     # while the node is stopped, move its copy of the metadata store aside:
-    docker run --rm --volumes-from shop-restate-1 --entrypoint sh "$(docker inspect --format '{{.Config.Image}}' shop-restate-1)" -c '(cd '\\''/restate data/restate-1'\\'' && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
+    docker run --rm --volumes-from shop-restate-1 --user "$(docker inspect --format '{{.Config.User}}' shop-restate-1)" --entrypoint sh "$(docker inspect --format '{{.Image}}' shop-restate-1)" -c '(cd '\\''/restate data/restate-1'\\'' && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
     `On the host of restate-1 (http://restate-1.restate-cluster:5122):
     # start the node again with the same settings:
     docker start shop-restate-1`,
   ]);
 });
 
-test("prints Kubernetes commands that keep Restate's operator from restarting the pod, and mount its volume in another pod", async () => {
-  const control = {
-    kind: 'kubernetes',
-    namespace: 'restate',
-    operatorNamespace: 'restate-operator',
-  } as const;
-  expect(await told(control)).toEqual([
-    `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # stop the node and prevent it from restarting:
-    kubectl -n restate-operator scale deployment --all --replicas=0
-    kubectl -n restate delete statefulset restate --cascade=orphan --ignore-not-found
-    kubectl -n restate delete pod restate-1 --ignore-not-found`,
-    `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # while the node is stopped, move its copy of the metadata store aside:
-    kubectl -n restate run restate-1-volume --rm -i --restart=Never --image="$(kubectl get restatecluster restate -o jsonpath='{.spec.compute.image}')" --override-type=strategic --overrides '{"spec":{"securityContext":{"runAsUser":1000,"runAsGroup":3000,"fsGroup":2000},"containers":[{"name":"restate-1-volume","volumeMounts":[{"name":"storage","mountPath":"/restate-data"}]}],"volumes":[{"name":"storage","persistentVolumeClaim":{"claimName":"storage-restate-1"}}]}}' --command -- sh -c '(cd /restate-data/restate-1 && { [ ! -e replicated-metadata-server ] || [ -e replicated-metadata-server.01RUN.old ] || mv replicated-metadata-server replicated-metadata-server.01RUN.old; })'`,
-    `For pod restate-1 (http://restate-1.restate-cluster:5122):
-    # start the node again with the same settings:
-    # Restate's operator recreates the StatefulSet, which starts all missing pods:
-    kubectl -n restate-operator scale deployment --all --replicas=1`,
-  ]);
+// test/integration/restate/kubernetes.extended.test.ts runs these commands against a real API server.
+test("prints Kubernetes commands that change only the node's pod and its helper", async () => {
+  const control = { kind: 'kubernetes', namespace: 'restate', context: 'eu $(a)' } as const;
+  const lines = (await told(control, { ...PLACE, pod: 'shop-1' })).join('\n').split('\n');
+  const commands = lines.filter((line) => line.includes('kubectl'));
+  expect(commands).toHaveLength(7);
+  for (const command of commands) {
+    expect(command).toContain("kubectl '--context=eu $(a)' -n restate ");
+    expect(command).toContain('shop-1');
+    expect(command).not.toMatch(/statefulset|deployment|restatecluster/);
+  }
 });
 
 test("the printed command moves the metadata aside, is idempotent, and fails when the node's directory is missing", async () => {

@@ -95,7 +95,7 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
 async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> {
   const extra = { useRepository: false, backups: [], dataDirs: [], stated: { nodes: [] } };
   const [observation, snapshotRepository, settings] = await Promise.all([
-    observeRestate(deps, extra),
+    observeRestate(deps, { ...extra, skipsRemoteDirectories: true }),
     deps.cluster.snapshotRepository(),
     deps.cluster.settings(),
   ]);

@@ -70,7 +70,7 @@ async function classifyStopped(
     return (marker.nodeId ?? marker.fingerprint) === undefined ? withoutData : 'old data';
   } catch (error) {
     if (error instanceof DrError && error.code === 'E_USAGE') return withoutData;
-    if (isPortError(error)) return 'silent';
+    if (isPortError(error) || (error instanceof DrError && error.code === 'E_NODE_CONTROL')) return 'silent';
     throw error;
   }
 }

@@ -1,0 +1,82 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ include "vlog-dr.name" . }}
+  labels: {{- include "vlog-dr.labels" . | nindent 4 }}
+spec:
+  replicas: 1
+  {{- if .Values.persistence.existingClaim }}
+  # Two followers at once are harmless, but they may be unable to share the volume.
+  strategy: { type: Recreate }
+  {{- end }}
+  selector:
+    matchLabels: {{- include "vlog-dr.labels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "vlog-dr.labels" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations:
+        checksum/config: {{ .Values.config | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      serviceAccountName: {{ include "vlog-dr.name" . }}
+      automountServiceAccountToken: {{ include "vlog-dr.usesApi" . | default "false" }}
+      # The follower finishes its current snapshot before it exits.
+      terminationGracePeriodSeconds: 90
+      # Nodes advertise POD.restate-cluster, which otherwise resolves only in their own namespace.
+      dnsConfig:
+        searches: [{{ printf "%s.svc.%s" (include "vlog-dr.restateNamespace" .) .Values.clusterDomain | quote }}]
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534
+        runAsGroup: 65534
+        fsGroup: 65534
+        seccompProfile: { type: RuntimeDefault }
+      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      containers:
+        - name: follow
+          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion | toString) | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: {{ concat (list "backup" "--follow" "--metrics-port=9464" "--metrics-host=0.0.0.0" "--json") .Values.extraArgs | toJson }}
+          env:
+            - { name: VLOG_DR_CONFIG, value: /etc/vlog-dr/vlog-dr.yaml }
+            - { name: VLOG_DR_STATE_DIR, value: /var/lib/vlog-dr }
+          {{- with .Values.credentialsSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
+          ports:
+            - { name: metrics, containerPort: 9464 }
+          # There is no liveness probe, because the follower must keep running while the metadata store is down.
+          readinessProbe:
+            httpGet: { path: /health, port: metrics }
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: config, mountPath: /etc/vlog-dr, readOnly: true }
+            - { name: state, mountPath: /var/lib/vlog-dr }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: config
+          projected:
+            # 0440, because vlog-dr refuses a key that every user can read.
+            defaultMode: 288
+            sources:
+              - configMap: { name: {{ include "vlog-dr.name" . }} }
+              {{- with .Values.filesSecret }}
+              - secret: { name: {{ quote . }} }
+              {{- end }}
+        - name: state
+          {{- with .Values.persistence.existingClaim }}
+          persistentVolumeClaim: { claimName: {{ quote . }} }
+          {{- else }}
+          emptyDir: {}
+          {{- end }}
+        - name: tmp
+          emptyDir: {}
