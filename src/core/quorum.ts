@@ -4,15 +4,18 @@ import { assertNever } from './errors.ts';
 import type { ServerId } from './ids.ts';
 
 /**
- * Quorum systems (Flexible Paxos). A commit quorum meets *every requirement of some alternative*; a requirement
- * asks that at least `need` of its groups have a member in the set. That one form holds all policies:
+ * Quorum systems (Flexible Paxos). A system is a list of alternatives, and each alternative is a list of requirements.
+ * A set of stores meets a requirement if it has a member in at least `need` of the requirement's groups. The set is a
+ * commit quorum if it meets every requirement of some alternative. All policies can be written in this form:
  *
- *   all            [[n of singles]]              count:k  [[k of singles]]
- *   spread z,k     [[k of singles, z of zones]]  any-of   one alternative for each listed quorum
- *   scopes         [[r of domains, for each named scope]]; who has no location for a scope is in none of its domains
+ *   all         one requirement: all n stores
+ *   count:k     one requirement: k stores
+ *   spread z,k  two requirements: k stores, and z zones
+ *   any-of      one alternative for each listed quorum
+ *   scopes      one requirement for each named scope; a store without a location in that scope is in none of its groups
  *
- * Everything else derives. S is a *seal quorum* iff it meets every commit quorum, iff N∖S contains none, iff for
- * every alternative some requirement has more than (groups − need) groups whole inside S.
+ * All other quorums are derived. S is a *seal quorum* if it intersects every commit quorum. Equivalently, every
+ * alternative has a requirement of which more than (groups − need) groups are entirely inside S.
  */
 export interface QuorumSystem {
   readonly members: readonly ServerId[];

@@ -11,13 +11,13 @@ import type { LogletState } from '../../core/logletState.ts';
 import { inventoryItemSchema } from './logServer.ts';
 
 /**
- * Entries on the wire. Big-endian:
+ * The wire format of entries. Integers are big-endian.
  *
  *   header   "VLF1" · u32 count · u64 mark · u32 CRC-32C of everything else but the magic
  *   entry    u64 position · u32 length · u32 CRC-32C of the payload · payload
  *
- * `mark` is `knownCommitted` where there is one. It lies behind the checksum: a damaged mark would let a store serve
- * what was never committed.
+ * `mark` carries `knownCommitted`, if the message has one. The checksum covers the mark, because a damaged mark would
+ * let a store serve uncommitted entries.
  */
 export const FRAME_TYPE = 'application/vnd.vlog-dr.entries';
 

@@ -3,14 +3,13 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /**
- * What a link does to the bytes of its connections. Nothing is dropped for good: as on a real network that was cut,
- * what was sent meanwhile arrives when it is whole again, however late.
+ * The faults of a network link. As on a real network, data that is sent during a partition arrives after it has healed.
  *
- *   down    connections are reset, those that are there and new ones
- *   silent  nothing passes, either way: a partition
+ *   down    existing and new connections are reset
+ *   silent  no data passes in either direction
  *   deaf    requests do not arrive
- *   mute    requests arrive, and answers do not: a one-way partition
- *   slow    everything is late
+ *   mute    requests arrive, but answers do not
+ *   slow    all data is delayed
  */
 export type Weather = 'clear' | 'down' | 'silent' | 'deaf' | 'mute' | 'slow';
 

@@ -15,12 +15,13 @@ import { checkSiblings } from './siblings.ts';
  * A reconfiguration (protocol §3): the last loglet is sealed, and a new one accepts appends. Any client may start one, or
  * finish another client's. If a client is killed after any step, the next one continues from the durable state.
  *
- *   0. prove     the MetaStore takes writes, enough servers answer.         Killed: nothing happened.
- *   1. seal      the last loglet; infer T; repair to T.       Killed: sealed, no writer; the next seals the same again.
- *   2. provision the descriptor on every store, start = T.    Killed: an orphan that nothing names.
- *   3. install   compare-and-set v → v+1.                     Killed: installed, not active; the next begins at 4.
- *   4. snapshot  v+1, after all lower versions.               Killed: as after 3; the snapshot is not written twice.
- *   5. activate  on a commit quorum, then close what came before. Killed between: ends are final, not yet recorded.
+ *   0. Check that the MetaStore is writable and that enough servers are reachable. This changes nothing.
+ *   1. Seal the last loglet, infer its tail T, and repair the copies up to T. The next client would seal it again.
+ *   2. Provision the descriptor on every store, with start T. A crash now leaves an orphan.
+ *   3. Install the loglet by compare-and-set from version v to v + 1. The next client would continue at step 4.
+ *   4. Snapshot version v + 1, after all lower versions. The next client would not write the snapshot again.
+ *   5. Activate the loglet on a commit quorum, and then close the earlier ones. A crash in between leaves their ends
+ *      final but unrecorded.
  */
 export interface ReconfigureRequest extends SuccessorRequest {
   /**

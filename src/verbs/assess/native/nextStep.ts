@@ -26,20 +26,20 @@ interface Proposal {
 type HasWork = (cluster: Cluster, state: ClusterState, proposal: Proposal) => boolean;
 
 /**
- * The commands in the order in which they help: each needs what those before it give back.
+ * The order in which commands are proposed. Each command depends on the results of the earlier ones.
  *
- *   first        a split MetaStore, a lost cluster or a wrong address or credential: no other advice holds until that is settled.
- *   admit        new disks first: a successor, a rebuilt chain and new copies need servers to lie on.
- *   fence        what slept through a recovery must not be used before it is under the cluster's generation.
- *   restore --to the logs that a killed restore of the whole cluster did not come to.
- *   repair       descriptors, where some are damaged: what their copies know makes a rebuild more certain.
- *   rebuild      the register, before anything is built on it.
- *   seal         what has no seal quorum any more: where it ends is the operator's decision.
- *   reconfigure  appends, and an end of the damaged last loglet, below which copies can be repaired.
- *   repair       copies, before a backup or a verification reads them.
- *   restore      what the repository has of lost positions, before anybody goes on without them.
+ *   first        A split MetaStore, a lost cluster or a wrong address or credential invalidates all other advice.
+ *   admit        A successor, a rebuilt chain and new copies all need admitted servers.
+ *   fence        A server that missed a recovery must not be used until it is in the cluster's generation.
+ *   restore --to This restores the logs that an interrupted restore of the whole cluster did not reach.
+ *   repair       Repaired descriptors give a rebuild more evidence.
+ *   rebuild      The register must be correct before a new loglet is based on it.
+ *   seal         The operator decides where a loglet without a seal quorum ends.
+ *   reconfigure  This resumes appends. It also ends a damaged last loglet, so that its copies can be repaired.
+ *   repair       Copies are repaired before a backup or a verification reads them.
+ *   restore      Lost positions are restored from the repository before the operator gives them up.
  *
- * A command is proposed only where its own plan has something to do: what is proposed changes something.
+ * A command is proposed only if its plan would change something.
  */
 const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])[] = [
   ['force-new-cluster', always],
