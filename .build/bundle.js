@@ -6,16 +6,23 @@ import { build } from 'esbuild';
 import { separateSdks, writeSdks } from './sdks.js';
 
 /**
- * Puts the program and most of its packages into one file under `dist/bundle`, the client library into another: a command
- * starts in a fraction of the time when Node need not find and read five hundred. Of the file, only what is used is run.
+ * Bundles the CLI and most of its dependencies into one file under `dist/bundle`, and the client library into another.
+ * A command starts much faster if Node does not have to find and read five hundred files. A bundled module runs only if
+ * the command uses it.
  */
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const OUT = join(ROOT, 'dist', 'bundle');
 
-/** Has a compiled part, and finds it from its own directory. All else is in the bundle: whoever installs it installs no more. */
+/**
+ * This package loads a native addon relative to its own directory, so it cannot be bundled. The other dependencies are
+ * bundled, so users do not have to install them.
+ */
 const EXTERNAL = ['@node-rs/crc32'];
 
-/** A bundled module that asks for its own location gets its place in `dist`, so that it finds files as it would without a bundle. */
+/**
+ * Rewrites `import.meta.url` and `import.meta.dirname` to each module's unbundled location in `dist`, so that relative
+ * paths resolve as they would without a bundle.
+ */
 const ownModules = {
   name: 'own-modules',
   setup({ onLoad }) {
@@ -31,11 +38,12 @@ const ownModules = {
   },
 };
 
-/** What is bundled for a package; a file of ours says why. */
+/** Maps a package to the file that is bundled in its place. The files in `.build` explain why they are needed. */
 const REPLACED = {
   undici: '.build/undici.cjs',
   'node-gyp-build-optional-packages': '.build/lmdbAddon.js',
-  // Its `eval` uses a variable of the module. As a CommonJS module it keeps its scope, and the variable its name.
+  // This package uses `eval` on a module variable. Its CommonJS build keeps its own scope in the bundle, so the
+  // variable is not renamed.
   'ordered-binary': 'node_modules/ordered-binary/dist/index.cjs',
 };
 
@@ -56,7 +64,8 @@ const shared = {
   target: 'node20.18',
   external: EXTERNAL,
   plugins: [ownModules, replacements, separateSdks],
-  // Without `module`: packages that require each other come as CommonJS, which costs nothing until it is run.
+  // Omitting the `module` condition selects the CommonJS builds of packages that require each other. A CommonJS module
+  // costs nothing until it runs.
   conditions: ['node'],
   minifyWhitespace: true,
   minifySyntax: true,
@@ -66,7 +75,8 @@ const shared = {
   logLevel: 'warning',
   metafile: true,
 };
-// A module of CommonJS: only these can be started from compiled code on every Node (bin/vlog-dr.js).
+// The CLI is built as CommonJS, because only that format can start from V8's code cache on every Node version (see
+// bin/vlog-dr.js).
 const program = await build({
   ...shared,
   entryPoints: { main: join(ROOT, 'src/main.ts') },
@@ -74,7 +84,7 @@ const program = await build({
   outExtension: { '.js': '.cjs' },
   define: { 'import.meta.url': 'bundledUrl' },
   supported: { 'dynamic-import': false },
-  // One function, which is called with what a module of CommonJS finds in its scope.
+  // Wraps the bundle in one function, whose parameters are the variables that Node provides to a CommonJS module.
   banner: {
     js: `//${'0'.repeat(32)}
 (function (module, exports, require, __filename) {
@@ -95,19 +105,21 @@ const library = await build({
   },
 });
 const sdks = await writeSdks(OUT);
-// For programs that still `require`: older releases of Node do not take a module this way.
+// This entry point serves CommonJS programs, because older Node versions cannot `require` an ES module.
 writeFileSync(
   join(OUT, 'client.cjs'),
   "'use strict';\nexports.connect = async (options) => (await import('./client.js')).connect(options);\n",
 );
 copyFileSync(join(ROOT, 'dist/client/api.d.ts'), join(ROOT, 'dist/client/api.d.cts'));
 const main = join(OUT, 'main.cjs');
-// The launcher reads the bundle as Latin-1, which saves a tenth of the shortest commands. esbuild does not escape regular expressions.
+// The launcher reads the bundle as Latin-1, which saves a tenth of the run time of the shortest commands. The bundle
+// must therefore be ASCII, but esbuild does not escape non-ASCII characters in regular expressions.
 const escaped = (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
 const code = readFileSync(main, 'utf8').replace(/[^\0-\x7f]/g, escaped);
 writeFileSync(main, code.replace(/0{32}/, createHash('sha256').update(code).digest('hex').slice(0, 32)));
 
-// What lies in which file: for whoever audits the bundle, and for the test that a short command loads little.
+// `contents.json` lists the source files in each bundle. It is used for audits, and by the test that checks that short
+// commands load little code.
 const outputs = { ...program.metafile.outputs, ...library.metafile.outputs };
 const contents = Object.entries(outputs)
   .filter(([path]) => !path.endsWith('.map'))
@@ -115,7 +127,8 @@ const contents = Object.entries(outputs)
   .concat(Object.entries(sdks));
 writeFileSync(join(OUT, 'contents.json'), `${JSON.stringify(Object.fromEntries(contents), undefined, 1)}\n`);
 
-// Licenses ask that their text goes where the code goes. Many packages share one.
+// Licenses require that their text is distributed with the code. Packages with the same license text are listed
+// together.
 const users = new Map();
 const bundled = Object.keys({ ...program.metafile.inputs, ...library.metafile.inputs }).concat(
   ...Object.values(sdks),

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Starts vlog-dr with the Node that lies beside it, also through links, and whatever PATH says.
+# Starts vlog-dr with the bundled Node binary, regardless of PATH. This script may be called through symbolic links.
 self=$0
 while [ -h "$self" ]; do
   target=$(PATH=$PATH:/usr/bin:/bin readlink "$self")

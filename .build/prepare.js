@@ -13,7 +13,10 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const SOURCES = ['package.json', 'package-lock.json', 'tsconfig.json', '.build', 'bin', 'src'];
 
-/** The outer npm passes its options on through the environment. These would apply to the inner commands as well. */
+/**
+ * The outer npm passes its options on through the environment. These flags keep them from affecting the inner npm
+ * commands.
+ */
 const LOCAL = ['--global=false', '--location=project', '--dry-run=false'];
 
 if (isLinkedToTemporaryClone()) {

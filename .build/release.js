@@ -15,12 +15,13 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 /**
- * `npm run release`: archives that run where nothing is installed, Debian packages of the same files, bills of materials and
- * digests. Whatever is compiled comes ready from the registry, so one machine makes them for each kind of processor.
+ * `npm run release` builds self-contained archives, Debian packages of the same files, bills of materials and
+ * checksums. All native binaries come prebuilt from the npm registry, so one machine can build for every architecture.
  *
- *   node .build/release.js [--out DIR] [--this-node]
+ * Usage: `node .build/release.js [--out DIR] [--this-node]`
  *
- * `--this-node` takes the Node that runs it, for this processor alone, and asks no registry.
+ * `--this-node` packages the running Node binary, builds only for the current architecture, and does not use the
+ * registry.
  */
 const NODE = {
   version: '24.24.0',
@@ -30,7 +31,7 @@ const NODE = {
   },
 };
 const DEBIAN_NAMES = { x64: 'amd64', arm64: 'arm64' };
-/** Each systemd unit, and its file in docs/operations. */
+/** Maps each systemd unit to its source file in docs/operations. */
 const UNITS = {
   'vlog-dr-backup.service': 'backup-follow.service',
   'vlog-dr-logserver.service': 'vlog-dr-logserver.service',
@@ -43,7 +44,7 @@ const { values: options } = parseArgs({
   options: { out: { type: 'string' }, 'this-node': { type: 'boolean' } },
 });
 const OUT = options.out ?? join(ROOT, 'dist');
-/** For a quick look small is not worth the wait. */
+/** The gzip level. A `--this-node` build is only a quick check, so speed matters more than size. */
 const LEVEL = options['this-node'] ? 1 : 9;
 const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')).packages;
 const { version, description } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
@@ -62,7 +63,7 @@ function release(arch) {
   const installed = join(tree, 'lib', 'vlog-dr');
   unpack(program, installed);
   for (const addon of addons) putPackage(addon, join(installed, 'node_modules', addon));
-  // Builds of lmdb for other versions of Node and other C libraries.
+  // Remove the lmdb builds for other Node versions and other C libraries.
   const lmdb = join(installed, 'node_modules', addons[0]);
   for (const file of readdirSync(lmdb)) if (/musl|abi/.test(file)) rmSync(join(lmdb, file));
   putNode(arch, join(tree, 'lib'));
@@ -70,7 +71,7 @@ function release(arch) {
   putShared(join(tree, 'share'), join(installed, 'bin', 'vlog-dr.js'));
 
   const archive = join(OUT, `${name}.tar.gz`);
-  // The same files make the same archive, whoever makes it and when.
+  // These flags make the archive reproducible: it does not depend on the user or the time of the build.
   const same = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner'];
   run('tar', [...same, `--use-compress-program=gzip -${LEVEL}`, '-cf', archive, '-C', WORK, name]);
   const bill = join(OUT, `${name}.cdx.json`);
@@ -89,7 +90,10 @@ function putNode(arch, directory) {
   cpSync(join(unpacked, 'LICENSE'), join(directory, 'node.LICENSE'));
 }
 
-/** Of this machine's own installation where it is there: `npm ci` has checked it. */
+/**
+ * Copies a package from the local `node_modules`, which `npm ci` has verified. If the package is not installed,
+ * downloads it and checks it against the lock file.
+ */
 function putPackage(name, directory) {
   const local = join(ROOT, 'node_modules', name);
   if (existsSync(local)) return cpSync(local, directory, { recursive: true });
@@ -100,7 +104,7 @@ function putPackage(name, directory) {
   unpack(file, directory);
 }
 
-/** The manual, and what shells complete from, where systems look for them. */
+/** Writes the man page and the shell completions to their standard locations. */
 function putShared(directory, entry) {
   const put = (path, content) => {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
@@ -147,7 +151,7 @@ function debianPackage(tree, architecture) {
   return file;
 }
 
-/** What is bundled, what lies beside it, and Node; not what it was only made with. */
+/** Lists the bundled packages, the native addons and Node. Packages that are used only for the build are omitted. */
 function billOfMaterials(addons) {
   const bill = JSON.parse(run('npm', ['sbom', '--sbom-format=cyclonedx', '--sbom-type=application']));
   const modules = Object.values(

@@ -5,9 +5,11 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 
 /**
- * Large SDKs that few commands need, and the file in `dist/bundle` that holds each. Every command reads the whole main bundle,
- * so these stay out of it. Source files import them by their package names as usual, with named imports. The file is read when
- * the importing module first runs, so that module must itself be loaded with `await import()`.
+ * Maps each large, rarely used SDK to its own file in `dist/bundle`. The SDKs are kept out of the main bundle, because
+ * every command reads all of that bundle.
+ *
+ * Source files import an SDK by its package name as usual, with named imports. The SDK's file is read when the
+ * importing module first runs, so that module must itself be loaded with `await import()`.
  */
 const SDKS = {
   '@azure/identity': 'azure-identity.cjs',
@@ -48,7 +50,10 @@ export const separateSdks = {
   },
 };
 
-/** Writes the bundles of the SDKs that `separateSdks` has seen. Returns the source files in each, by file name. */
+/**
+ * Writes a bundle for each SDK that `separateSdks` has seen. Returns a map from each bundle's file name to its source
+ * files.
+ */
 export async function writeSdks(directory) {
   const written = await Promise.all(
     [...imported].sort().map(async (name) => {

@@ -1,5 +1,6 @@
-// What vlog-dr uses of undici, put in its place by the bundler: loading all of it (fetch, caches, mocks, WebSockets) takes
-// longer than the shortest commands. The version is the one that the lock file has when the bundle is made.
+// The bundler replaces undici with this subset, which has only the parts that vlog-dr uses. Loading all of undici
+// (fetch, caches, mocks, WebSockets) takes longer than the shortest commands. The lock file fixes the undici version at
+// build time.
 const Agent = require('undici/lib/dispatcher/agent.js');
 const Dispatcher = require('undici/lib/dispatcher/dispatcher.js');
 const api = require('undici/lib/api');
@@ -12,7 +13,7 @@ let shared;
 exports.Agent = Agent;
 exports.buildConnector = buildConnector;
 
-/** As undici's own: one request on connections that the process shares. */
+/** Sends one request through an agent that the whole process shares, like undici's own `request`. */
 exports.request = (url, options = {}) => {
   const { origin, pathname, search } = new URL(url);
   shared ??= new Agent();

@@ -17,8 +17,8 @@ interface Contender {
 }
 
 /**
- * Compares durable appends with durable etcd puts. Both sides have three servers and use fsync; vlog-dr waits for
- * `all`, and etcd for a majority.
+ * Compares durable appends with durable etcd puts. Both sides have three servers and use fsync. vlog-dr waits for all
+ * three servers (policy `all`), and etcd waits for a majority.
  */
 export const append: Benchmark = {
   name: 'append',

@@ -13,7 +13,7 @@ import { statisticsOf } from './harness/measure.ts';
 import { BIN } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-/** The goal for the lag at the first rate. */
+/** The goal for the follower's p99 lag at the first rate in `RATES`. */
 const GOAL_MS = 1_000;
 /** After a restart, the follower has caught up once a version reaches the repository within this time. */
 const CAUGHT_UP_MS = 250;
@@ -110,9 +110,11 @@ class Seen {
   }
 
   /**
-   * Waits until the follower has reached the last version of every log, or until `patienceMs` has passed, and returns
-   * how many versions it is behind. Only the newest versions are compared, because a version that the follower wrote
-   * just before it was killed is never reported.
+   * Waits until the follower has reached the last version of every log, or until `patienceMs` has passed. Returns the
+   * number of versions that the follower is still behind.
+   *
+   * Only the newest versions are compared, because the follower may be killed after it writes a version but before it
+   * reports that version.
    */
   async caughtUp(patienceMs: number): Promise<number> {
     await new Promise<void>((resolve) => {
@@ -246,7 +248,8 @@ class Changes {
   }
 
   /**
-   * Retries after a port error until the outcome is known. Returns undefined if the register holds a different version.
+   * Writes `next` with a compare-and-set, and retries after a port error until the outcome is known. Returns undefined
+   * if the register holds a different version.
    */
   async #install(log: LogId, before: Chain, next: Chain): Promise<Chain | undefined> {
     const { metaStore } = this.#cluster.connection.cluster;
@@ -279,7 +282,7 @@ class Changes {
 
 /**
  * Counts the versions that are missing from the repository itself, regardless of what the follower reported. Listing
- * names is enough, because each snapshot was read back when it was written.
+ * the snapshot names is enough, because each snapshot was read back when it was written.
  */
 async function countMissed(cluster: BenchCluster, seen: Seen, logs: readonly LogId[]): Promise<number> {
   const { snapshots, clusterId } = cluster.connection.cluster;

@@ -28,7 +28,7 @@ export const backupInPath: Benchmark = {
     const bare = await cluster.create(logId('bare'), { policy: { ...policy, snapshots: { mode: 'off' } } });
     let puts = 0;
     const put = async () => {
-      // The body is as large as the snapshot of the same round.
+      // The PUT uploads as many bytes as the snapshot that was written in this round.
       const Body = encodeRegister(backed.logId, await backed.chain());
       const began = performance.now();
       puts += 1;

@@ -42,7 +42,7 @@ export const backups: Benchmark = {
   },
 };
 
-/** Writes versions as reconfigurations and trims would, but only to the register and the repository. */
+/** Creates chain versions as reconfigurations and trims would, but writes only to the register and the repository. */
 async function writeSnapshots({ connection }: BenchCluster, count: number): Promise<void> {
   const { metaStore, snapshots, random } = connection.cluster;
   const first = await metaStore.get(LOG);

@@ -41,7 +41,7 @@ export const dataBackup: Benchmark = {
         after: () => deleteBelow(s3, 'bare'),
       },
     ];
-    // restic spends seconds on deriving its key, whatever the amount of data.
+    // A quick run skips restic, which takes seconds to derive its key however little data there is.
     if (restic !== undefined && !setting.quick)
       works.push({ name: 'restic', before: () => restic.fresh(), run: () => restic.backup() });
     return { ...(await compared(setting, stage, works, 'a multipart upload')), ...missing(restic) };
@@ -49,9 +49,9 @@ export const dataBackup: Benchmark = {
 };
 
 /**
- * Reads a log from the repository after all of its servers are lost. It times the whole `restore` command that makes
- * the plan, which checks every byte against its digest. After the plan is applied, it times a read of every entry in
- * order.
+ * Reads a log from the repository after all of its servers are lost. The benchmark first times the whole `restore`
+ * command without `--apply`, which checks every byte against its digest. It then applies the plan, and times a read of
+ * every entry in order.
  */
 export const dataRestore: Benchmark = {
   name: 'data-restore',
@@ -112,7 +112,7 @@ function missing(restic: Restic | undefined): { missing?: string[] } {
   return restic === undefined ? { missing: [HOW_TO_GET.restic ?? 'restic'] } : {};
 }
 
-/** Above this size, a round takes minutes. */
+/** Above this size, a round takes minutes, so fewer rounds are run. */
 const LARGE_MIB = 2_048;
 
 /** Compares throughput, so a higher ratio is better. */

@@ -67,7 +67,8 @@ async function recover(setting: Setting, segments: number) {
   const run = async (...args: string[]): Promise<number> => {
     setting.say(args.join(' '));
     const options = { stdoutFile: join(setting.dir, 'result.json'), mayFail: true };
-    // The sandbox's short timeout can expire on a busy machine. The dead server refuses connections, so none is waited for.
+    // The sandbox's short timeout can expire on a busy machine. A longer timeout does not affect the result, because
+    // the dead server refuses connections immediately.
     const common = ['--json', '--config', cluster.config, '--request-timeout', '30000'];
     const { ms, code, stderr } = await vlogDr([...args, ...common], options);
     if (code === 0) return ms;

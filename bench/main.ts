@@ -63,7 +63,7 @@ const { values, positionals } = parseArgs({
   },
 });
 
-// Node 20 reads all these certificates at every start, which would inflate the times of both vlog-dr and bare Node.
+// Node 20 reads the extra certificates at every start, which would inflate the times of both vlog-dr and bare Node.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 type Cleanups = (() => Promise<unknown>)[];
@@ -160,7 +160,7 @@ async function main(): Promise<number> {
     positionals.length === 0 ? !(values.quick && isFullOnly) : positionals.includes(name),
   );
   let broke = 0;
-  // A quick run measures nothing, so one benchmark can work while another waits.
+  // The timings of a quick run do not matter, so it runs two benchmarks at a time.
   const results = await TaskPool.each(chosen, values.quick ? 2 : 1, async (benchmark) => {
     try {
       return [[benchmark.name, await runOne(benchmark, machine)] as const];

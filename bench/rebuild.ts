@@ -113,7 +113,10 @@ function planning({ dir }: Setting, cluster: BenchCluster, resident: number[]): 
   };
 }
 
-/** The lower bound: a program fetches the same bytes from all servers concurrently and discards them. */
+/**
+ * Measures the lower bound for planning: a program fetches the same inventories from all servers concurrently and
+ * discards them.
+ */
 function downloading(cluster: BenchCluster): Work {
   const program = join(import.meta.dirname, 'harness', 'download.js');
   const urls = cluster.logServers.map(({ url }) => `${url}/v1/inventory`);

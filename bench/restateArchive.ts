@@ -15,15 +15,20 @@ import { BIN, vlogDr } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL = { lagMs: 1_000, latency: 1.05, megabytes: 300, callsPerSecond: 1_000 };
-/** The paced load uses this share of the highest rate, because latency at saturation measures only the queue. */
+/**
+ * The fixed-rate load runs at this fraction of the maximum rate, because latency at saturation measures only queueing.
+ */
 const UTILIZATION = 0.5;
 const ROUNDS = 3;
 const ROUND_MS = 6_000;
-/** The usual size of the untrimmed logs is taken as 30 MiB, and the backlog is ten times that. */
+/** The backlog is ten times the usual size of the untrimmed logs, which is assumed to be 30 MiB. */
 const BACKLOG_MIB = 300;
 const PAYLOAD = JSON.stringify('x'.repeat(64 * 1024));
 
-/** Measures the record archive of a three-node Restate cluster: its lag, its cost to calls, and its memory on a backlog. */
+/**
+ * Measures the record archive of a three-node Restate cluster: the archive's lag, its effect on call latency, and the
+ * follower's memory use while it works through a backlog.
+ */
 export const restateArchive: Benchmark = {
   name: 'restate-archive',
   async run(setting) {
@@ -119,7 +124,7 @@ class Calls {
     this.#origins = origins;
   }
 
-  /** Makes this many calls as fast as possible, and returns the calls per second. */
+  /** Makes `total` calls as fast as possible, and returns the number of calls per second. */
   async saturate(total: number, body?: string): Promise<number> {
     const [began, last] = [performance.now(), this.#count + total];
     const client = async (): Promise<void> => {
@@ -195,8 +200,8 @@ class Follower {
   }
 
   /**
-   * Samples the age of the newest moment that is completely archived, which is what a disaster would lose. The first
-   * second is skipped, because an idle archive advances only every five seconds.
+   * Samples the archive lag: the time since the newest moment that is completely archived. A disaster would lose the
+   * records of that interval. The first second is skipped, because an idle archive advances only every five seconds.
    */
   async sampleLag(forMs: number): Promise<number[]> {
     const [samples, until] = [[] as number[], performance.now() + forMs];

@@ -9,15 +9,15 @@ import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 const ENTRIES = 2_000;
 
 /**
- * Measures the time from the loss of the MetaStore's data until an entry is acknowledged again after a reconfiguration.
- * It includes two whole commands: the rebuild from the loglets alone, which also reconfigures, and the append.
+ * Measures the time from the loss of the MetaStore's data until an append is acknowledged again. The time includes two
+ * whole commands: `rebuild-metastore --from-loglets --reconfigure` and `log append`.
  */
 export const rto: Benchmark = {
   name: 'rto',
   async run(setting) {
     const missing = etcdMissing();
     const works: Work[] = [await oursOn(setting, 'file')];
-    // A quick run leaves etcd to the other benchmarks, because each start of three members takes seconds.
+    // A quick run skips etcd, because starting three members takes seconds. Other benchmarks cover etcd.
     if (missing.length === 0 && !setting.quick)
       works.push(await oursOn(setting, 'etcd'), await restored(setting));
     const found = await interleaved(works, { rounds: setting.quick ? 1 : 7 });

@@ -67,7 +67,10 @@ async function measure(
 
 type Servers = ReadonlyMap<LogServer['serverId'], LogServer>;
 
-/** Times an action with a new client, which, like a new command, does not yet know which servers are unreachable. */
+/**
+ * Times an action with a new client. Like a newly started command, the client does not yet know which servers are
+ * unreachable.
+ */
 async function withNewClient(
   cluster: BenchCluster,
   action: (servers: Servers) => Promise<unknown>,

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
 
-// Older releases fail later, in the middle of something, with a message that explains nothing.
+// Check the version first, because older Node versions would fail partway through a command with a confusing error.
 const [major, minor, patch] = process.versions.node.split('.').map(Number);
 const isNewEnough = major > 20 || (major === 20 && (minor > 18 || (minor === 18 && patch >= 1)));
 if (!isNewEnough) {
@@ -26,8 +26,11 @@ if (argv[0] === 'rebuild-metastore') setFlagsFromString('--heap-growing-percent=
 await bundle.runAsProcess(argv);
 
 /**
- * Node 20 optimises the parser of HTTP (WebAssembly) after a few answers, and a short command would wait 0.1 s for that when it ends.
- * The flag is set only while the parser is made: under another flag V8 refuses the compiled code of Node's own modules.
+ * Keeps Node 20 from optimising its WebAssembly HTTP parser. The optimisation starts after a few responses, and a short
+ * command would wait 0.1 s for it at exit.
+ *
+ * The V8 flag is changed only while the parser is compiled, because V8 rejects the cached code of Node's built-in
+ * modules if its flags differ.
  */
 function leaveParserUnoptimised() {
   const construct = (target, args) => {
@@ -42,12 +45,15 @@ function leaveParserUnoptimised() {
 }
 
 /**
- * Runs the program from compiled code that an earlier start of the same command kept: to compile it takes longer than most
- * commands. V8 refuses what another version of it has made, but crashes on what is damaged: a digest stands at the end.
+ * Loads the bundle, using the compiled code that an earlier run of the same command cached. Compiling the bundle takes
+ * longer than most commands do.
+ *
+ * V8 rejects a cache from another V8 version but crashes on a corrupt one, so each cache file ends with a digest.
  */
 function load(file, command) {
   const program = readFileSync(file, 'latin1');
-  // The program begins with a digest of itself: nothing is taken from another build.
+  // The bundle begins with its own digest. The cache key includes that digest, so the cache of another build is never
+  // used.
   const kept = placeFor(`${program.slice(2, 34)}-${process.version}-${/^[a-z-]+$/.exec(command) ?? 'other'}`);
   const cachedData = kept && attempt(() => undamaged(readFileSync(kept)));
   const script = new Script(program, { filename: file, cachedData });
@@ -57,7 +63,10 @@ function load(file, command) {
   return module.exports;
 }
 
-/** In the user's own directory: what lies in a shared one could have been put there by anybody. */
+/**
+ * Returns the path of a cache file. The cache is in the user's own directory, because anyone could put code into a
+ * shared one.
+ */
 function placeFor(name) {
   const { XDG_CACHE_HOME, HOME } = process.env;
   const cache = XDG_CACHE_HOME || (HOME && join(HOME, '.cache'));
@@ -73,12 +82,16 @@ function digestOf(bytes) {
   return createHash('sha1').update(bytes).digest();
 }
 
-/** When the command ends, or has long been running: what it uses is compiled by then. A full disk is no reason to fail. */
+/**
+ * Saves the compiled code when the command exits or after `LONG_MS`, whichever comes first. By then, V8 has compiled
+ * the code that the command uses. Errors such as a full disk are ignored.
+ */
 function keepOnce(script, path) {
   const keep = (exitCode) => {
     clearTimeout(timer);
     process.off('exit', keep);
-    // A command line or a configuration that makes no sense ends before much is used.
+    // Exit code 2 means an invalid command line or configuration. Such a run compiles too little code to be worth
+    // caching.
     if (exitCode === 2) return;
     const unfinished = `${path}.${process.pid}`;
     const isKept = attempt(() => {
@@ -95,7 +108,10 @@ function keepOnce(script, path) {
   process.on('exit', keep);
 }
 
-/** Of other builds, or made anew once a day. */
+/**
+ * Deletes cache files that are more than a day old. They either belong to other builds or are recreated on their next
+ * use.
+ */
 function removeOld(directory) {
   for (const name of readdirSync(directory)) {
     const path = join(directory, name);
@@ -103,7 +119,7 @@ function removeOld(directory) {
   }
 }
 
-/** Nothing here may stop a command: what fails is `undefined`. */
+/** Returns undefined if `action` throws, because a cache error must never stop a command. */
 function attempt(action) {
   try {
     return action();

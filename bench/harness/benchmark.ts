@@ -2,13 +2,16 @@ import type { Measured } from './measure.ts';
 
 /** The options and helpers that a benchmark receives. */
 export interface Setting {
-  /** Selects a small, short run that shows that the benchmark works but says nothing about speed. */
+  /**
+   * Selects a short run with little data. Such a run checks that the benchmark works, but its timings are not
+   * meaningful.
+   */
   readonly quick: boolean;
   /** The amount of log data, if `--size` was given. */
   readonly sizeMib?: number;
   /** The number of segments to rebuild, if `--segments` was given. */
   readonly segments?: number;
-  /** A private directory on the disk that is used for all measurements. It is deleted afterwards. */
+  /** A private temporary directory, which is deleted afterwards. All measurements use the same disk. */
   readonly dir: string;
   /** Prints a progress message. */
   readonly say: (text: string) => void;
@@ -37,7 +40,9 @@ export interface Outcome {
 
 export interface Benchmark {
   readonly name: string;
-  /** A benchmark that shows nothing at a small size. `--quick` runs it only if it is named. */
+  /**
+   * Marks a benchmark that is meaningless at a small size. `--quick` skips it unless it is named on the command line.
+   */
   readonly isFullOnly?: true;
   run(setting: Setting): Promise<Outcome>;
 }

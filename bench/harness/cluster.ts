@@ -41,8 +41,8 @@ export class BenchCluster {
   }
 
   /**
-   * Returns a cluster for a benchmark that harms no server and does not mind the entries of others. In a quick run, such
-   * benchmarks take turns on one small cluster, because starting a cluster takes longer than they do.
+   * Returns a cluster for a benchmark that damages no server and tolerates entries from other benchmarks. In a quick
+   * run, such benchmarks take turns on one small cluster, because starting a cluster takes longer than running them.
    */
   static async reusable(setting: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
     if (!setting.quick) return await BenchCluster.up(setting, name, ...flags);

@@ -2,7 +2,7 @@ import { Agent } from 'undici';
 
 /**
  * `node download.js ACCEPT URL…` fetches all URLs concurrently with the given Accept header, discards the bodies and
- * prints their total size. It loads nothing else, because it serves as the lower bound.
+ * prints their total size. Benchmarks use its run time as a lower bound, so it loads no other code.
  */
 const [, , accept = '', ...urls] = process.argv;
 const agent = new Agent();

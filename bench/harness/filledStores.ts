@@ -26,13 +26,15 @@ export interface Fill {
 const COMMIT_WRITES = 4_096;
 const NODESET = 3;
 /**
- * A descriptor holds the digest of the chain that it extends. Computing that for every version of a long chain would take
- * quadratic time, and no benchmark reads it, so the digest covers only this many segments.
+ * A descriptor holds the digest of the chain that it extends. Computing the full digest for every version of a long
+ * chain would take quadratic time. No benchmark reads the digest, so it covers only this many segments.
  */
 const DIGESTED_SEGMENTS = 128;
 
 /**
- * Writes directly to a cluster's stores what reconfigurations would have written, only faster, and returns the chains.
+ * Builds logs by writing directly to a cluster's stores, and returns their chains. This is faster than running real
+ * reconfigurations, and stores the same records.
+ *
  * Every segment holds one entry, and every segment but the last is sealed and closed. The servers are stopped during
  * the writes and restarted afterwards. No register is written.
  */

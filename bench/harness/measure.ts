@@ -22,8 +22,8 @@ export interface Work {
 }
 
 /**
- * Runs the operations in alternating rounds (A B A B …), so that other load on the machine affects them equally. They
- * are concurrent tasks of one `Bench`, and the baton lets only one of them run at a time.
+ * Runs the operations in alternating rounds (A B A B …), so that other load on the machine affects them equally. The
+ * operations are concurrent tasks of one `Bench`, and a `Baton` lets only one of them run at a time.
  */
 export async function interleaved(
   works: readonly Work[],

@@ -41,7 +41,7 @@ function rowOf(name: string, { what, ours, peer, ratio, goal }: Line): string[] 
   ];
 }
 
-/** `12.3 ms (11.0–15.1)` */
+/** Formats the median and the range, for example `12.3 ms (11.0–15.1)`. */
 function short({ median, min, max, unit }: Measured): string {
   const range = min === max ? '' : ` (${number(min)}–${number(max)})`;
   return `${number(median)} ${unit}${range}`;

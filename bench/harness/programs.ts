@@ -6,7 +6,8 @@ import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 
 /**
- * The package root. Compiled benchmarks run from another location, so this is the directory in which npm started them.
+ * The package root, which npm makes the working directory. It cannot be derived from this file's path, because the
+ * compiled benchmarks run from another location.
  */
 export const ROOT = process.cwd();
 export const BIN = join(ROOT, 'bin', 'vlog-dr.js');
@@ -18,7 +19,7 @@ export function findProgram(name: string): string | undefined {
 }
 
 /**
- * Finds the native binary. Restate's npm package starts it through an extra Node process, which would make the
+ * Finds the native `restatectl` binary. The wrapper in Restate's npm package adds a Node process, which would make the
  * comparison unfair.
  */
 export function findRestatectl(): string | undefined {
@@ -97,7 +98,10 @@ export async function versionOf(path: string | undefined, ...args: string[]): Pr
   return stdout.trim().split('\n')[0] ?? '';
 }
 
-/** Reads the peak that the kernel tracks. The value disappears when the process exits, so the caller polls it. */
+/**
+ * Reads a process's peak resident memory from the kernel. The value disappears when the process exits, so the caller
+ * polls it.
+ */
 function residentPeakMb(pid: number | undefined): number {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');

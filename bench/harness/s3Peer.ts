@@ -34,7 +34,7 @@ export async function startS3(setting: Setting): Promise<S3Peer> {
   process.env.AWS_ACCESS_KEY_ID = accessKeyId;
   process.env.AWS_SECRET_ACCESS_KEY = secretAccessKey;
   const credentials = { accessKeyId, secretAccessKey };
-  // vlog-dr switches the SDK's own checksums off, so a peer that computed them would look slower than it is.
+  // vlog-dr disables the SDK's own checksums, so the peer must disable them too for a fair comparison.
   const checksums = {
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',

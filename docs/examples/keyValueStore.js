@@ -1,8 +1,8 @@
 import { connect } from 'vlog-dr';
 
 /**
- * A replicated key-value store. Every replica reads the same log from its start, so all of them hold the same map; whatever
- * was set before a `get` began is seen by it, on whichever machine either runs.
+ * A replicated key-value store. Every replica reads the same log from its start, so all replicas hold the same map. A
+ * `get` sees every `set` that completed before the `get` began, even a `set` on another machine.
  */
 export class KeyValueStore {
   #log;
@@ -14,14 +14,14 @@ export class KeyValueStore {
     this.#log = log;
   }
 
-  /** Durable when it resolves. */
+  /** Resolves when the value is durable. */
   async set(key, value) {
     await this.#log.append(JSON.stringify({ key, value }));
   }
 
   async get(key) {
     const tail = await this.#log.checkTail();
-    // One reader at a time: entries are applied in their order, each once. One that failed keeps no other from reading.
+    // Reads run one at a time, so each entry is applied once and in order. A failed read does not block later reads.
     this.#reading = this.#reading.catch(() => {}).then(() => this.#applyUpTo(tail));
     await this.#reading;
     return this.#map.get(key);

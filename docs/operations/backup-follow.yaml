@@ -1,4 +1,4 @@
-# One follower for a cluster. Two at once are harmless, so a rolling update needs no care.
+# Run one follower per cluster. Two followers can safely run at the same time, so rolling updates are safe.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -19,7 +19,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 65534, fsGroup: 65534 }
       containers:
         - name: follow
-          image: vlog-dr # made by the Containerfile of the repository
+          image: vlog-dr # built from docs/operations/Containerfile
           args:
             - backup
             - --follow
@@ -30,7 +30,7 @@ spec:
             - secretRef: { name: vlog-dr-repository } # AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY
           ports:
             - { name: metrics, containerPort: 9464 }
-          # No liveness probe on /health: the follower should keep running while the MetaStore is down.
+          # /health is not used as a liveness probe, because the follower should keep running while the MetaStore is down.
           readinessProbe:
             httpGet: { path: /health, port: metrics }
             periodSeconds: 10

@@ -1,6 +1,9 @@
-// Loaded with `node --import`: right after the Nth record of a run's journal is durable (of those with a given text in
-// them, if one is given), this very process is killed, as by kill -9, or held until the test says so on descriptor 3. The
-// shipped code has no hook for it.
+// Load this with `node --import`. It kills the process with SIGKILL as soon as the Nth record of a run's journal is
+// durable. The production code has no hook for this.
+//
+//   - TEST_AT_RECORD is N.
+//   - If TEST_AT_RECORD_LIKE is set, only records that contain its text are counted.
+//   - If TEST_AT_RECORD_DO is `hold`, the run instead waits until the test writes to file descriptor 3.
 import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';

@@ -1,4 +1,5 @@
-// Preloaded while a release is recorded, so that journals and locks do not name the person or machine that recorded it.
+// This module is preloaded while a release's fixtures are recorded, so that journals and locks do not contain the real
+// user name or host name.
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 

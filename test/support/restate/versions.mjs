@@ -1,9 +1,10 @@
 /**
- * `npm run restate:versions -- 1.6.2 1.8.1`: each kind of disaster once, on a new cluster, for each of these versions of the server, and
- * the table in `docs/operations/restate.md`. Servers come from npm, into a directory of their own.
+ * `npm run restate:versions -- 1.6.2 1.8.1` tests each kind of disaster once against each given Restate version, on a
+ * new cluster every time. It then updates the table in `docs/operations/restate.md`. Each server version is installed
+ * from npm into its own directory.
  *
- * `npm run restate:versions -- --drills 1.8.1` runs every Restate drill instead, and changes no file. It also accepts the path of a
- * `restate-server` program in place of a version.
+ * `npm run restate:versions -- --drills 1.8.1` runs every Restate drill instead, and changes no file. It also accepts
+ * the path of a `restate-server` program in place of a version.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -16,7 +17,10 @@ const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const PAGE = new URL('../../../docs/operations/restate.md', import.meta.url).pathname;
 const run = promisify(execFile);
 
-/** What happens, and what the operator adds to `rebuild-metastore`. `isBlind`: no node remembers what services there are. */
+/**
+ * Each entry describes a disaster and the extra flags that `rebuild-metastore` needs to recover from it. `isBlind`
+ * means that no node remembers the registered services.
+ */
 const DISASTERS = {
   'two of three nodes lose their metadata': { on: 'builtin', lose: ['--keep', '1'], flags: [] },
   'all nodes lose it, with a backup': { on: 'builtin', lose: [], flags: [] },
@@ -66,7 +70,7 @@ class Sandbox {
     return await vlogDr([...args, ...place], this.env);
   }
 
-  /** Registers both versions of the bank again. */
+  /** Registers both versions of the bank application again. */
   async deploy() {
     const { restate } = await this.cli('sandbox', 'status');
     const headers = { 'content-type': 'application/json' };
@@ -76,7 +80,10 @@ class Sandbox {
     }
   }
 
-  /** Throws if the bank has a fault. After a stated loss, earlier payments may be missing. */
+  /**
+   * Throws if the bank application's check finds a fault. With `mayLose`, lost payments and unbalanced totals are
+   * allowed.
+   */
   async check({ mayLose = false } = {}) {
     const { faults } = await this.cli('sandbox', 'load', '--bank', '--check');
     const wrong = faults.filter(({ kind }) => !(mayLose && ['lost', 'unbalanced'].includes(kind)));
@@ -95,7 +102,7 @@ async function recover(sandbox, { flags, isBlind, mayLose }) {
   const { needs, verdict, problems } = await sandbox.cli(...rebuild);
   if (verdict === 'contradiction') throw new Error(problems.join(' '));
   const given = needs.flatMap((flag) => flag.split(' '));
-  // None where nothing had to be done.
+  // `results` is absent if there was nothing to do.
   const { results = [] } = await sandbox.cli(...rebuild, ...given, '--apply', '--yes');
   const stuck = results.find(({ writable }) => !writable);
   if (stuck) throw new Error(`log ${stuck.logId} takes no records: ${stuck.detail}`);
@@ -104,7 +111,7 @@ async function recover(sandbox, { flags, isBlind, mayLose }) {
   return needs;
 }
 
-/** The server's program of a version, from npm. */
+/** Installs the given version of `restate-server` from npm if necessary, and returns the path of its binary. */
 async function serverOf(version) {
   const dir = join(tmpdir(), `restate-server-${version}`);
   const platform = `restate-server-${process.platform}-${process.arch}`;
@@ -125,7 +132,8 @@ async function eachOn(version) {
     const sandbox = await Sandbox.up(disaster.on, server);
     try {
       await sandbox.cli('sandbox', 'load', '--bank', '--entries', '100');
-      // These disasters can destroy jobs that are in flight, so a first check finishes them. The drills cover that case.
+      // These disasters can destroy in-flight jobs, so run a check first, which finishes the jobs. The drills cover the
+      // loss of in-flight jobs.
       if (disaster.isBlind || disaster.wipe) await sandbox.check();
       await sandbox.cli('backup');
       if (disaster.wipe) await sandbox.cli('sandbox', 'wipe', ...disaster.wipe);
@@ -144,7 +152,7 @@ async function eachOn(version) {
   return `| ${version} | ${cells.join(' | ')} |`;
 }
 
-/** Each row as soon as it is known: other versions keep theirs. */
+/** Tests each version and writes its row to the table immediately. The rows of other versions are kept. */
 async function table(versions) {
   const head = ['Restate', ...Object.keys(DISASTERS)];
   const lines = [`| ${head.join(' | ')} |`, `|${'---|'.repeat(head.length)}`];
@@ -164,7 +172,7 @@ async function table(versions) {
 
 const byVersion = (one, other) => one.localeCompare(other, 'en', { numeric: true });
 
-/** Runs every Restate drill on each server. The exit code is 1 if a drill does not hold. */
+/** Runs every Restate drill on each server. The exit code is 1 if a drill fails. */
 async function drills(servers) {
   const { scenarios } = await vlogDr(['drill', 'list'], process.env);
   const names = scenarios.map(({ name }) => name).filter((name) => name.startsWith('restate-'));
