@@ -48,14 +48,18 @@ export function typedIn(argv: readonly string[]): Typed {
   return { command, playbooks, cluster: [['--config', config]], sandbox: dir };
 }
 
-/** The command line that was typed, with more arguments. A playbook step has none, because the playbook says what comes next. */
+/**
+ * Returns the typed command line with more arguments. Returns `undefined` in a playbook step, because the playbook says
+ * what comes next.
+ */
 export function sameCommand(typed: Typed | undefined, ...args: readonly string[]): NextCommand | undefined {
   return typed && nextCommand(typed.command.verb, ...typed.command.args, ...args);
 }
 
 /**
- * Messages are stored in plans and journals, and users write playbooks, so a command in a sentence has to be text. It is marked by
- * backticks, or by a `$` prompt on a line of its own. Only the marked command is read, never the sentence around it.
+ * Matches the commands in a sentence. They have to be plain text, because messages are stored in plans and journals,
+ * and because users write playbooks. A command is marked by backticks, or by a `$` prompt on a line of its own. The
+ * sentence around it is never parsed.
  */
 const COMMANDS = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
 /** Matches commands that do not address a configured cluster. */

@@ -10,7 +10,7 @@ const FOLLOW_FLAGS = ['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost',
 
 export const withEarlierBackup: Wrapper = (current) => async (app, args, given) => {
   const isFollow = given.flag('follow');
-  // The current command checks its flags before it reads the configuration, so it reports a broken one itself.
+  // Ignore an invalid configuration here. The current command reports it, after checking its own flags.
   const config = await app.anyConfig().catch(() => undefined);
   if (config?.driver !== 'restate') {
     const why =

@@ -98,9 +98,9 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   observe(): Promise<readonly MemberStatus[]>;
 
   /**
-   * Finds survivors on this machine that the operator has not named: the data directories of these members, and the
-   * copies saved by the last run that stopped before opening its cluster. That run may already have moved the only
-   * survivor aside.
+   * Finds survivors on this machine that the operator has not named. It looks in the data directories of these members,
+   * and in the copies saved by the last run that stopped before opening its cluster. Those copies matter because that
+   * run may already have moved the only survivor aside.
    */
   leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
 

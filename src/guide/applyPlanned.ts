@@ -135,7 +135,8 @@ function missingConsents(plan: AnyPlan): string[] {
       ]);
       const refused = plan.logs.filter((log) => log.decision === 'refuse' && log.verdict !== 'contradiction');
       const needs = refused.flatMap((log) => log.needs);
-      // The log needs this flag although the plan does not. Only a playbook about lost repositories offers it.
+      // The plan can be applied without this flag, but a log whose repository is missing needs it. Only a playbook
+      // about lost repositories offers the flag.
       const isStranded = plan.logs.some((log) => log.repositoryMissing !== undefined);
       if (isStranded && !consent.repositoryDestroyed) needs.push('--repository-destroyed');
       return [...new Set(needs)].filter((flag) => !given.has(flag));

@@ -16,7 +16,7 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly question: string;
   /** The log or server that the step is running for, if it runs for several. */
   readonly item?: string;
-  /** The description that messages use for the expected word, if they must not reveal it. */
+  /** Set if messages must not reveal the expected word. They show this description instead. */
   readonly secret?: string;
 }
 
@@ -103,8 +103,8 @@ export function answersOf({ id }: Playbook, events: readonly PlaybookEvent[]) {
 }
 
 /**
- * Returns the text of the stop if the chosen option is one. A question that was answered before a crash is not asked
- * again.
+ * Asks a decision step's question, unless it was answered before a crash. If the chosen option ends the playbook,
+ * returns the option's `stop` text.
  */
 export async function decide(context: Context, step: DecideStep): Promise<string | undefined> {
   const value = context.progress.answers.get(step.id) ?? (await chosen(context, step));

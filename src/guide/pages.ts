@@ -60,8 +60,8 @@ export class Pages {
 
   #rowsOf({ message, choices = [] }: GuidedQuestion): number {
     const heights = choices.map(({ consequence = '' }) => this.#linesOf(consequence).length);
-    // The list has three standard choices more. Below it are an empty line, the selected choice's consequence and a key
-    // hint.
+    // The list also shows three standard choices. Below the list are an empty line, the selected choice's consequence
+    // and a key hint.
     const list = choices.length === 0 ? 1 : Math.min(10, choices.length + 3) + Math.max(...heights) + 3;
     return this.#linesOf(message).length + list;
   }

@@ -19,7 +19,7 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
     /** Who answered: the operator at the prompt, a file, a flag, or the playbook because there was only one choice. */
     by: z.enum(['person', 'answers', 'flag', 'only choice']),
   }),
-  /** The answers of this step and of those after it no longer count. */
+  /** Withdraws the answers of the step `to` and of all later steps. */
   z.strictObject({ type: z.literal('back'), to: z.string() }),
   z.strictObject({ type: z.literal('items'), step: z.string(), items: z.array(z.string()) }),
   z.strictObject({
@@ -37,7 +37,7 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
     item: z.string(),
     command: z.array(z.string()),
     exit: z.number(),
-    /** The run that applied it; absent for a command that plans nothing. */
+    /** The run that applied the command's plan. Absent if the command makes no plan. */
     runId: z.string().exactOptional(),
     /** What the command printed, for the report. */
     text: z.string(),

@@ -206,7 +206,7 @@ export function concludedText(
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
     wrong.length === 0 ? 'The cluster is healthy again.' : 'These findings still need attention:',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
-    // These lines are wrapped only when they are shown, because their commands still get longer before then.
+    // These lines are wrapped only when they are shown, because flags may be added to their commands before then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
     '',
     `For a report of this run: \`vlog-dr playbook report ${runId}\``,

@@ -83,7 +83,10 @@ export interface Applied {
 export interface PlanKind<P extends Plan> {
   readonly steps: StepLister<P>;
   text(plan: P, out: Output): string;
-  /** What to do with a plan that was only shown, if its decision does not determine that. */
+  /**
+   * The advice to print after a plan was shown but not applied. It is needed only if the plan's decision does not
+   * determine the advice.
+   */
   next?(plan: P, typed: Typed): Advice | undefined;
   /** The exit code when nothing is applied, if the plan's decision does not determine it. */
   exitCode?(plan: P): ExitCode;
@@ -296,7 +299,7 @@ async function openDeps<P extends Plan>(
   return parts as DepsFor<P>;
 }
 
-/** Adapts the journal of a run whose plan an earlier release made: that release may also have begun the run. */
+/** Adapts the journal if an earlier release made the run's plan, because that release may also have begun the run. */
 async function journalFor(
   runs: RunStore,
   { earlier }: SavedPlan,
@@ -340,5 +343,5 @@ function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void 
   });
 }
 
-/** Writes a file whole or not at all, durably, over what this run wrote there before. Throws `E_DISK`. */
+/** Writes a file atomically and durably, replacing any file that this run wrote there before. Throws `E_DISK`. */
 export type WriteLines = (file: string, lines: AsyncIterable<string>) => Promise<void>;

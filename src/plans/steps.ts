@@ -14,9 +14,9 @@ export interface Step<Context> {
   /** Decides at run time whether the step is run. The plan marks such a step "if needed". */
   readonly isNeeded?: (context: Context) => boolean;
   readonly run: (context: Context) => Promise<unknown>;
-  /** Lets the run continue after this step has failed. It stops the run by throwing. */
+  /** Called if this step fails. The run continues unless this handler throws. */
   readonly onError?: (error: unknown, context: Context) => void;
-  /** Steps that `run` runs itself. */
+  /** The nested steps that this step's `run` function executes. */
   readonly inner?: Steps<never>;
   readonly result?: StepResult<unknown>;
 }
@@ -60,7 +60,7 @@ export class StepResult<T> {
   }
 }
 
-/** A result whose type is the read-only form of the schema's. */
+/** Creates a step result whose value has the read-only form of the schema's type. */
 export function stepResult<T>(schema: { parse(stored: unknown): T }): StepResult<Frozen<T>> {
   return new StepResult(schema as { parse(stored: unknown): Frozen<T> });
 }

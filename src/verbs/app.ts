@@ -4,7 +4,7 @@ import type { Connection, RestateConnection } from '../engines/connection.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 
-/** Everything that a command can be given. Only the commands that run other commands take all of it. */
+/** All the dependencies that a command can receive. Only the commands that run other commands need all of them. */
 export interface App extends PlanApp, Endpoints, Servers {
   /** For commands that list or run others. */
   readonly commandTable: CommandTable<App>;
@@ -12,15 +12,16 @@ export interface App extends PlanApp, Endpoints, Servers {
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
   connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
   /**
-   * The store of playbook runs. It is separate from that of command runs, whose lock a playbook holds while it applies.
+   * The store of playbook runs. It is separate from the store of command runs, because a playbook holds that store's
+   * lock while it applies a plan.
    */
   playbookRuns(config: AnyConfig): RunStore;
   /** The directory of the playbooks that come with the program. */
   readonly shippedPlaybooks: string;
   /**
-   * Creates the app for a command that runs inside this one. `cleanUp` closes what it opened, and also runs when the
-   * outer command ends. `alone` means that it runs on a cluster that vlog-dr created itself, to which the environment's
-   * settings do not apply.
+   * Creates the app for a command that runs inside this one. `cleanUp` closes what the inner command opened, and also
+   * runs when the outer command ends. `alone` means that the inner command runs on a cluster that vlog-dr created
+   * itself, so the environment's settings do not apply.
    */
   within(
     values: Readonly<Record<string, unknown>>,

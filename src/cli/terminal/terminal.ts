@@ -103,7 +103,7 @@ export function widthOf(line: string): number {
   return stripVTControlCharacters(line).length;
 }
 
-/** Matches a space outside backticks, that is, one followed by an even number of them. */
+/** Matches a space outside backticks, that is, a space that is followed by an even number of backticks. */
 const OUTSIDE_COMMANDS = / (?=[^`]*(?:`[^`]*`[^`]*)*$)/;
 
 function broken(line: string, columns: number): string[] {

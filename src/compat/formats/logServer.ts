@@ -2,7 +2,10 @@ import { spanAt, union } from '../../core/archive.ts';
 
 /** Reads the records and replies of a dda11f9d LogServer. */
 
-/** Converts positions, as dda11f9d listed damaged entries, to the JSON form of spans. Anything else is returned unchanged. */
+/**
+ * dda11f9d listed damaged entries as single positions. Converts such a list to the JSON form of spans, and returns any
+ * other value unchanged.
+ */
 export function upgradePositions(list: unknown): unknown {
   const isPosition = (one: unknown): one is string => typeof one === 'string' && /^\d{1,19}$/.test(one);
   if (!Array.isArray(list) || !list.every(isPosition)) return list;
@@ -21,7 +24,10 @@ export function upgradeDamageLists(text: string): string {
   );
 }
 
-/** Whether an error reply means that the server is too old for a call, or for one of its parameters. It did nothing. */
+/**
+ * Whether an error reply means that the server is too old for a call, or for one of its parameters. Such a call had no
+ * effect.
+ */
 export function isUnsupportedCall(
   status: number,
   { code, message }: { code: string; message: string },

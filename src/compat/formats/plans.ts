@@ -57,15 +57,18 @@ export function upgradeStepResult(step: string, results: StepResults, plan: Json
 }
 
 /**
- * Whether a step must be skipped because the run had passed that point before the step existed. A rebuild now checks its
- * plan before it claims a generation. After the claim, that check would take the run's own generation for a rival's.
- * The plan is still checked behind the fence.
+ * Whether a step must be skipped because an earlier release, which lacked the step, has already taken the run past it.
+ * A rebuild checks its plan before it claims a generation. If that check ran after the claim, it would mistake the
+ * run's own generation for another recovery's. The plan is still checked after the fence is raised.
  */
 export function isPassedStep(step: string, results: StepResults): boolean {
   return step === 'check the plan' && !results.has(step) && results.has('claim generation');
 }
 
-/** The plans of dda11f9d and 3c403f12 name an unknown only by these words. The first match counts. */
+/**
+ * The plans of dda11f9d and 3c403f12 describe each unknown fact only in words. This maps the words to codes; the first
+ * match counts.
+ */
 const RELEASED_UNKNOWNS = [
   ['features and locations of the nodes', 'FEATURES'],
   ['the partition table', 'PARTITION_TABLE'],
@@ -124,7 +127,10 @@ function upgradeRegisters(plan: Json): Json {
   return { ...plan, newEtcd: { ...newEtcd, survivors } };
 }
 
-/** Giving up nodes for one log at a time could leave a partition stuck behind records that no node holds. */
+/**
+ * Converts a plan that gave up nodes for one log at a time. Such a plan could leave a partition stuck behind records
+ * that no node holds.
+ */
 function upgradeForcedEnd({ forced, ...plan }: Json): UpgradedPlan {
   const { lost, otherLogs, ...own } = asObject(forced);
   const nodes = asObjects(lost).map(({ name }) => name);

@@ -15,8 +15,8 @@ export const RENAMED_FINDINGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * `seal` and `reconfigure` used to ask for `--lost` by themselves. With this hidden flag they still do, which a step that
- * offers that consent relies on.
+ * A hidden flag that makes `seal` and `reconfigure` ask for `--lost`, as they did in earlier releases. A playbook step
+ * that offers the `--lost` consent relies on this.
  */
 export const OFFER_LOST = '--offer-lost';
 
@@ -28,7 +28,8 @@ interface PlaybookParts {
 /** Takes a playbook that has passed its schema. A playbook for the current release is returned with the same content. */
 export function upgradePlaybook<Playbook extends PlaybookParts>(playbook: Playbook): Playbook {
   const renamed = mapFindings(playbook, (code) => [RENAMED_FINDINGS[code] ?? code]);
-  // Restate reported a sealed log as LOG_NOT_WRITABLE. Only a renamed code shows that the playbook expects this.
+  // Earlier releases reported a sealed Restate log as LOG_NOT_WRITABLE. A playbook is assumed to expect that only if it
+  // also uses a finding code that has been renamed.
   const expectsOneCode =
     JSON.stringify(renamed) !== JSON.stringify(playbook) && !playbook.drivers.includes('native');
   const upgraded = expectsOneCode

@@ -345,7 +345,7 @@ function withoutPrefix({ prefix: _, ...etcd }: EtcdConfig): Omit<EtcdConfig, 'pr
 }
 
 function addressProblems({ addresses, dial = {} }: RestateConfigInput): ConfigProblem[] {
-  // A path never includes the address itself, which could contain a password.
+  // A problem's `path` identifies the address by its index, because the address itself could contain a password.
   const all = [
     ...addresses.map((address, index) => ({ path: `addresses[${index}]`, address })),
     ...Object.entries(dial).flatMap((pair, index) =>

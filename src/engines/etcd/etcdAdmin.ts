@@ -177,7 +177,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     if (!isOpen) await this.#control.startFirst(member, run, { file: join(run.dir, SAVED), token });
     await this.#untilServing(member, clusterId);
     await writeFile(join(run.dir, OPENED), '');
-    // The saved file has the isolated member's data, and its directory is large because etcd preallocates its log.
+    // Delete the isolated member's directory, which is large because etcd preallocates its log. The saved file has the
+    // same data.
     await rm(join(run.dir, 'isolated'), { recursive: true, force: true });
     return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
   }
@@ -194,8 +195,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const listed = await this.#listed(through, member);
     // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
     const movedTo = listed === undefined ? await this.#control.clear(member, run) : undefined;
-    // After each membership change, etcd refuses this for a few seconds ("unhealthy cluster") until all members have
-    // reconnected.
+    // After each membership change, etcd refuses to add a member ("unhealthy cluster") for a few seconds, until all
+    // members have reconnected.
     if (listed === undefined)
       await this.#until(`add ${member.name}`, async () => {
         if ((await this.#listed(through, member)) === undefined)

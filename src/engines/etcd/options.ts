@@ -16,7 +16,7 @@ export type Gateway = Pick<EtcdGateway, 'ask' | 'close'>;
 
 /** The engine whose registers the etcd holds. It defines how to open the registers and how to read a copy of them. */
 export interface Engine<Registers extends Closable, Held extends object> {
-  /** The key prefix of the engine's registers. If absent, `read` reports how many keys are theirs. */
+  /** The key prefix of the engine's registers. If absent, `read` reports how many keys belong to the registers. */
   readonly prefix?: string;
   openRegisters(endpoints: readonly string[]): Registers;
   /** Reads as much as possible, even of damaged registers. `problems` are full sentences. */

@@ -42,8 +42,8 @@ export async function observeCluster(cluster: Cluster): Promise<ClusterObservati
 const MAX_OBSERVATIONS = 3;
 
 /**
- * Servers and registers are read concurrently, so a register can name a loglet that was created after its servers answered. That would
- * look like the loss of the loglet, and the cluster is observed again.
+ * Observes the cluster again if a loglet seems to be lost. Servers and registers are read concurrently, so a register
+ * can name a loglet that was created after its servers answered.
  */
 async function observeSteadily(cluster: Cluster, metaStore: MetaStore): Promise<Observation> {
   for (let count = 1; ; count += 1) {

@@ -74,8 +74,8 @@ export async function connect(
       nextRules: [
         { durability: config.durability, minNodesetSize: config.minNodesetSize, minZones: config.minZones },
       ],
-      // This is read when a loglet is created, so only then is the warning shown. Otherwise `assess` and `doctor`
-      // report the problem.
+      // This property is read when a loglet is created, so the warning appears only then. At other times, `assess` and
+      // `doctor` report the problem.
       get snapshots() {
         if (why !== undefined && !isSaid) {
           isSaid = true;

@@ -90,7 +90,7 @@ export async function changeChain(
       return chain;
     }
     const to = { ...changed, version: chain.version + 1 };
-    // The room that the next reconfiguration needs is not used for anything else.
+    // Do not let this change use the space that is reserved for the next reconfiguration.
     if (measureRegister(to, registerLimit)?.isFull && jsonBytes(to) > jsonBytes(chain))
       assertRoom(to, registerLimit, effect);
     const { installed, current } = await replaceChain(ctx, { from: chain, to, effect });

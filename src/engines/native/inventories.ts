@@ -172,8 +172,8 @@ export async function readNumbersTaken({ snapshots }: Cluster): Promise<Reposito
 }
 
 /**
- * Reports the objects that a signed repository ignored. Someone who can only add objects therefore changes nothing, and
- * is noticed.
+ * Reports the objects that a signed repository ignored. An attacker who can only add objects cannot affect the
+ * evidence, and this report reveals the attempt.
  */
 function passedOver({ repository }: Snapshots): RejectedEvidence[] {
   return (repository.signed?.passedOver ?? []).map((one) => ({ source: 'object', ...one }));

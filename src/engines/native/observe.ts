@@ -211,7 +211,9 @@ async function readSound(
   };
 }
 
-/** Such a register is neither lost nor unreachable, and no advice or plan may treat it as if it were. */
+/**
+ * A register that a newer version wrote is neither lost nor unreachable, and no advice or plan may treat it as either.
+ */
 function newerRegister(logId: LogId): DrError {
   return new DrError('E_UNKNOWN_VERSION', {
     message: `The register of log ${logId} was written by a newer version of vlog-dr. Nothing was changed.`,

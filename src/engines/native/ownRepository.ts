@@ -40,7 +40,7 @@ export async function readRequirements(
   return newest.flatMap(toRequirement);
 }
 
-/** The requirement, if any, of a register or of a loglet that binds its successor. */
+/** Returns the repository requirement, if any, that a register or a loglet imposes on the log's next loglet. */
 export function toRequirement({
   logId,
   snapshots,

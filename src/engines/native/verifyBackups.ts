@@ -134,8 +134,8 @@ async function readRegister(
 }
 
 /**
- * If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back is not a
- * problem of the backups; it is the case that they exist for.
+ * Reports a problem only if the two histories differ, because the backup's history may then be the wrong one. A
+ * MetaStore that was lost or rolled back does not mean that anything is wrong with the backups.
  */
 function registerProblems(standing: LogVerdict['register'], id: string): LogVerdict['problems'] {
   if (standing !== 'differs') return [];

@@ -65,7 +65,10 @@ export async function listStoredPartitions(nodeDir: string): Promise<readonly nu
   return [...options.join('\n').matchAll(PARTITION)].map(([, id]) => Number(id)).sort((a, b) => a - b);
 }
 
-/** The directory to which `log-server.rocksdb-wal-dir` has moved the log-server's write-ahead log, if it has. */
+/**
+ * Returns the directory of the log-server's write-ahead log if `log-server.rocksdb-wal-dir` has moved it, and
+ * `undefined` otherwise.
+ */
 export async function findSeparateWal(nodeDir: string): Promise<string | undefined> {
   const [, directory = ''] =
     /^\s*wal_dir=(.*)$/m.exec((await readOptions(join(nodeDir, LOG_STORE))) ?? '') ?? [];

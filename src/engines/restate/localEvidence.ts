@@ -88,7 +88,10 @@ export async function belongsHere(node: NodeLocation, locations: readonly NodeLo
   return (await hasDirectoryHere(node)) || (await hasLostDirectoryHere(node, directory, locations));
 }
 
-/** A node without data belongs here if its empty directory is here, or the directory of a node with the same host. */
+/**
+ * Whether a node that has no data belongs on this machine. It does if its empty directory is here, or if the directory
+ * of another node with the same host name is here.
+ */
 async function hasLostDirectoryHere(
   node: NodeLocation,
   directory: string,

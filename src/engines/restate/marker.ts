@@ -64,8 +64,8 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
   const found = new Set<number>();
   for (const file of files.filter((name) => /\.(log|sst)$/.test(name)).sort())
     for await (const id of marksIn(join(logStore, file))) found.add(id);
-  // The marker may be compressed: in a write-ahead log if digits of its date repeat, and always in a table of Restate
-  // 1.6.
+  // The marker may be compressed. That happens in a write-ahead log if digits of the marker's date repeat, and in every
+  // table file of Restate 1.6.
   if (found.size === 0)
     for (const file of files.filter((name) => /\.(log|sst)$/.test(name)))
       for (const id of await compressedMarksIn(join(logStore, file))) found.add(id);

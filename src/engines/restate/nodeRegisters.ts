@@ -138,7 +138,7 @@ export class NodeRegisters implements RegisterStore {
   }
 
   async close(): Promise<void> {
-    // The client belongs to the cluster.
+    // There is nothing to close, because the cluster owns the client.
   }
 
   /** A node that has joined forwards the call; any other node answers for its own part of the store. */

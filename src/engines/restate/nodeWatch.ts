@@ -13,8 +13,8 @@ export interface NodeWatch {
   /** Whether Restate itself answers at the node's address. A proxy that accepts the connection does not count. */
   answers(node: NodeLocation): Promise<boolean>;
   /**
-   * Resolves only on positive evidence that the node is stopped. Unless that exists already, it first calls `stop`,
-   * which stops the node or asks the operator to.
+   * Resolves only on positive evidence that the node is stopped. If there is no such evidence yet, it first calls
+   * `stop`, which stops the node or asks the operator to stop it.
    */
   ensureStopped(node: NodeLocation, stop: () => void | Promise<void>): Promise<void>;
 }

@@ -49,8 +49,8 @@ export interface RestateExtra {
     readonly partitions?: number;
     readonly nodes: readonly { readonly name: string; readonly id: number }[];
     /**
-     * The time of planning, in seconds. It places values that no source remembers above those of every earlier
-     * recovery.
+     * The time of planning, in seconds. Values that no source remembers start at this number, which puts them above
+     * those of every earlier recovery.
      */
     readonly plannedAt?: number;
     /**

@@ -69,7 +69,7 @@ export function outdatedStore(
   return older.length === 0 ? undefined : `it is out of date: ${older.join('; ')}`;
 }
 
-/** The newest of each. Nodes that were started later have newer ones, but for what moved while they looked. */
+/** Merges sets of registers, such as the caches of several nodes, by taking the highest version of each register. */
 export function mergeNewest(sets: readonly RegisterSet[]): RegisterSet {
   const newest = new Map<string, RegisterValue>();
   for (const [key, value] of sets.flatMap((set) => [...set]))

@@ -98,7 +98,7 @@ async function serveReadOnly({ dir, defer, clock }: Launch): Promise<string> {
       etag: `"${file.size}"`,
       'last-modified': modified,
     });
-    // The node repeats a download that fails.
+    // Errors can be ignored, because the node retries a failed download.
     await pipeline(createReadStream(join(dir, key)), response).catch(() => response.destroy());
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

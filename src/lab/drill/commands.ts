@@ -200,7 +200,8 @@ async function runDrill(
     } else story = await play(scenario, await setNative(stage, scenario), tell);
   } catch (error) {
     const last = result.steps.at(-1);
-    // An interrupt says nothing about the recovery, so rethrow it. A failed step does, and goes into the result.
+    // Rethrow an interrupt, because it says nothing about the recovery. A failed step is recorded in the result
+    // instead.
     if (app.signal.aborted || last === undefined || last.ok) throw error;
     result.problems.push(`"${last.step}" failed: ${last.detail}`);
     result.ok = false;

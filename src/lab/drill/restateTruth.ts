@@ -3,7 +3,10 @@ import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
 import type { Allowance, Judgement } from '../sandbox/restate/bank/judge.ts';
 import { type Claims, findWrongClaims, statedLoss, type Told } from './truth.ts';
 
-/** Every payment acknowledged before `at` has all its records below these tails. They are listed by partition. */
+/**
+ * The tails of the logs, listed by partition. Every payment that was acknowledged before `at` has all its records below
+ * them.
+ */
 export interface Checkpoint {
   readonly at: number;
   readonly tails: readonly bigint[];

@@ -88,7 +88,8 @@ function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
   if (checksum(text) !== crc) return undefined;
   const decoded = decodeJson(journalLineSchema, text);
   if (decoded.ok) return decoded.value;
-  // The line is intact, so it must not be dropped as a torn write: resuming would then cut it off.
+  // The line is intact, so it must not be treated as a torn write. A resumed run would remove a torn line from the
+  // journal.
   throw new DrError('E_UNKNOWN_VERSION', {
     message: `The journal of run ${runId} was written by a newer version of vlog-dr. Nothing was changed.`,
     context: { runId },

@@ -12,7 +12,7 @@ export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<
     });
   const observation = await observe(cluster);
   const { repository } = cluster.snapshots ?? {};
-  // An unreachable repository may know an existing cluster, so this cluster must not be treated as new.
+  // An unreachable repository may hold records of an existing cluster, so this cluster must not be treated as new.
   const repositoryKnows =
     repository !== undefined && observation.repository === undefined && !(await isNotMade(repository.url));
   return { observation, clusterName: cluster.name, server, repositoryKnows };

@@ -108,7 +108,10 @@ const partitionSchema = z.object({
   leader: z.string().nullable(),
   replicas: z.array(z.string()),
   broken: z.array(z.string()),
-  /** How many replicas keep up with the log or advance, and how many should. Absent if the log accepts no records. */
+  /**
+   * The number of replicas that keep up with the log or make progress, and the number required. Absent if the log
+   * accepts no records.
+   */
   working: z.object({ replicas: z.number(), wanted: z.number() }).exactOptional(),
   /** Whether the partition answered a client call. Absent if it was not called because the MetaStore is lost. */
   answers: z.enum(['yes', 'no', 'unknown']).exactOptional(),

@@ -10,7 +10,7 @@ import type { Assessment } from './result.ts';
 interface Detail {
   readonly log?: string;
   readonly isVerbose?: boolean;
-  /** How many of `GIVES_WAY` are left out. */
+  /** How many of the parts listed in `GIVES_WAY` are omitted. */
   readonly without?: number;
 }
 

@@ -15,7 +15,7 @@ import type { BackupsPruneResult } from '../backup/results.ts';
 import { pruneRestate } from './restate.ts';
 
 const DAY_MS = 86_400_000;
-/** The number of logs that are pruned concurrently, and of objects of entries for each of them. */
+/** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
 const AT_A_TIME = 8;
 
 /** `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists them. */
@@ -238,7 +238,8 @@ function prunableData(
 }
 
 /**
- * The manifest of a part counts as ending where its segment ends. If no chain lists that segment, the manifest is kept.
+ * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its segment
+ * ends. If no chain lists that segment, the manifest is kept.
  */
 function endOf(named: NamedData, retained: readonly Chain[]): Position {
   switch (named.kind) {

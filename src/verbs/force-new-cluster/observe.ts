@@ -135,7 +135,7 @@ function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | un
   )[0];
 }
 
-/** Sorts first the one that has the newer chain for more logs. */
+/** Compares two sets of chains. The set that has the newer chain for more logs sorts first. */
 function byNewestChains(a: readonly Chain[], b: readonly Chain[]): number {
   return countNewer(b, a) - countNewer(a, b);
 }

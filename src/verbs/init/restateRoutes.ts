@@ -35,7 +35,10 @@ export function readTlsFiles(app: Files, options: Options): Route['tls'] {
   );
 }
 
-/** Observes the cluster. If the node at `address` advertises another address, that one is routed to `address`. */
+/**
+ * Observes the cluster. If the node at `address` advertises another address, connections to the advertised address are
+ * routed to `address`.
+ */
 export async function discoverRoutes(
   app: Endpoints,
   address: string,

@@ -109,7 +109,10 @@ async function rotateIdentity(app: Cli & Files & Clusters, options: Options): Pr
 interface Made {
   readonly key: string;
   readonly file: string;
-  /** The same file as the configuration refers to it: relative to the configuration's directory, if it is inside it. */
+  /**
+   * The path of `file` as the configuration should give it. It is relative if the file is inside the configuration's
+   * directory.
+   */
   readonly configured: string;
 }
 

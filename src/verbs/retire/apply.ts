@@ -87,10 +87,15 @@ async function assertHolds(
 }
 
 /**
- * The order protects against two concurrent runs that retire the only two copies of an entry. We first read this
- * server's pledge count, then collect pledges from the other servers, and then check the plan against those that
- * pledged. Of two such runs, one either raises the other server's count before that server is told to retire, or sees
- * that it is already retired.
+ * Retires the store. The order of the steps protects against two concurrent runs that retire the only two copies of an
+ * entry:
+ *
+ *   1. Read this server's pledge count.
+ *   2. Collect pledges to stay from the other servers.
+ *   3. Check the plan against the servers that pledged.
+ *
+ * Of two such runs, one either raises the other server's count before that server is told to retire, or sees that the
+ * other server is already retired.
  */
 async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   const { server: id, generation, storeId } = plan;

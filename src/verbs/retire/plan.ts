@@ -215,7 +215,7 @@ function findBlockers(
   );
 }
 
-/** Lists the logs that the server takes part in and that have no register to show where their other copies are. */
+/** Lists the server's logs that have no register. Without a register, nothing shows where a log's other copies are. */
 function withoutRegister({ servers, registers }: Observation, server: ServerId): LogId[] {
   const answer = servers.find(({ serverId }) => serverId === server)?.answer;
   const used =

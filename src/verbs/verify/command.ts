@@ -336,8 +336,8 @@ function findLosses(logId: LogId, problems: readonly VerifyProblem[]): VerifyPro
 }
 
 /**
- * A missing entry is an acceptable loss, because a trim cannot delete what no server has. No flag can resolve
- * conflicting entries.
+ * Whether the operator can accept this problem as a loss. Missing entries qualify, because a trim cannot delete entries
+ * that no server has. Conflicting entries do not, because no flag can resolve them.
  */
 function isAcceptable({ kind, code }: VerifyProblem): boolean {
   return kind === 'lost' || code === 'SEGMENT_LOST';

@@ -27,7 +27,10 @@ export interface LogCheck {
   readonly descriptors: number;
 }
 
-/** Several logs are verified at once too, so this stays low enough for a server to answer each digest in time. */
+/**
+ * The number of segments that are verified concurrently. Several logs are verified at once too, so it must stay low
+ * enough for a server to answer each digest request in time.
+ */
 const SEGMENTS_AHEAD = 4;
 
 /** Reads every copy of every segment of one log, up to where its positions are determined. */

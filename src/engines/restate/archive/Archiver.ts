@@ -147,7 +147,7 @@ export class Archiver {
     });
   }
 
-  /** Continues the newest history. The next round checks whether the cluster does too. */
+  /** Resumes the newest history. The next round checks whether the cluster's logs still continue that history. */
   async #attach(view: ClusterView): Promise<Round> {
     await this.close();
     const archive = new RecordArchive(this.#deps.repository, view.nodes.fingerprint);
@@ -185,7 +185,8 @@ export class Archiver {
     const found = hasDiverged
       ? ({ reason: 'diverged', gaps: [] } as const)
       : ({ reason: 'gap', gaps } as const);
-    // A history that was never complete had nothing to restore, so the reason for its start still applies.
+    // If the old history was never complete, nothing could be restored from it, so the new history inherits the reason
+    // why it began.
     const { reason, gaps: reported } = completeUntil === undefined && !hasDiverged ? start : found;
     return await this.#begin(archive, view, { number: number + 1, reason, gaps: reported, logs });
   }
@@ -230,8 +231,9 @@ export class Archiver {
 }
 
 /**
- * Chooses the start of a log in the history after a gap. A gap in the backlog skips to the last segment, because an earlier
- * recovery may have left many holes, and each would end another history.
+ * Chooses where a log starts in the new history that follows a gap. If the gap is in the backlog, the log skips ahead
+ * to its last segment. An earlier recovery may have left many holes in the backlog, and each hole would otherwise end
+ * another history.
  */
 function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boolean): LogExtent {
   if (step.kind !== 'gap') return { ...before, from: before.next };

@@ -13,7 +13,7 @@ export interface TailerDeps {
   readonly clock: Clock;
 }
 
-/** The outcome of one attempt to read on in a log. */
+/** The outcome of one attempt to read the next records of a log. */
 export type LogStep =
   | {
       readonly kind: 'read';
@@ -33,7 +33,10 @@ export type LogStep =
   /** The log no longer continues the extent. */
   | { readonly kind: 'diverged' };
 
-/** Consecutive records of a loglet. If there are none, `resumesAt` is present when waiting cannot help. */
+/**
+ * Consecutive records of a loglet. If there are none and waiting cannot help, `resumesAt` is the LSN at which to
+ * continue.
+ */
 interface LogletRead {
   readonly records: readonly StoredRecord[];
   readonly resumesAt?: bigint;

@@ -38,7 +38,7 @@ export async function archiveNow(
       total.storedBytes += storedBytes;
       onProgress(total.records);
       const { archive } = archiver;
-      // The time counts only if this call wrote it, because another writer's clock may be ahead.
+      // Trust `completeUntil` only if this call wrote it, because another writer's clock may be ahead.
       const isComplete = storedBytes > 0 && obstacles.length === 0 && (history.completeUntil ?? -1) >= began;
       if (isComplete && archive !== undefined) return { ...total, archive, history };
       if (hasMore && records > 0) progressedAt = clock.now();

@@ -7,10 +7,11 @@ import { type BaseDeps, takeBase } from '../base.ts';
 
 /**
  * Takes a base, and keeps it only if the record archive continues it. `awaitArchive` returns the current history once
- * it is complete up to the given time.
+ * that history is complete up to the given time.
  *
- * A base that the archive has not reached must not stay. A recovery could end a log between the archive's end and the
- * base's, and the history would then continue the base with other records.
+ * A base must be discarded if the archive has not caught up with it. Otherwise a recovery could end a log between the
+ * end of the archive and the end of the base, and the history would then continue with records that do not match the
+ * base.
  */
 export async function takeContinuedBase(
   deps: BaseDeps,

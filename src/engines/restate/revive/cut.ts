@@ -146,7 +146,10 @@ async function cutByTime(
 
 /** More than the time by which `findLaterRegisters` looks ahead. */
 const REGISTERS_MARGIN_MS = 5_001;
-/** An idle partition's last message is just before its snapshot. It shows which numbers had been delivered. */
+/**
+ * How many records before a snapshot are also read. An idle partition's last message is just before its snapshot, and
+ * shows which sequence numbers had been delivered.
+ */
 const LOOK_BACK = 1_000n;
 
 /** Reads each log up to its first record that was created after a moment. */
@@ -213,7 +216,10 @@ class Scan {
     return limit;
   }
 
-  /** These records only make more cuts provable, so it does not matter if they are gone. */
+  /**
+   * Reads the records just before a log's snapshot. They only make more cuts provable, so it does not matter if they
+   * are gone.
+   */
   async #lookBack(log: BaseLog): Promise<void> {
     const { archive } = this.#source;
     const extent = archive && findExtent(archive.history, log.logId);

@@ -160,9 +160,9 @@ export async function writePartitions(context: RestateContext, layout: Layout): 
 }
 
 /**
- * Waits until every node has these registers. Nodes poll the store only every ten seconds, so this asks the controller
- * to replace the placeholder replication. Its cached register is outdated, so it reloads the register, finds nothing
- * to change, and tells the other nodes.
+ * Waits until every node has these registers. Nodes poll the store only every ten seconds, so this speeds them up by
+ * asking the controller to replace the placeholder replication. The controller's cached register is outdated, so the
+ * controller reloads it, finds nothing to change, and tells the other nodes.
  */
 async function announce(context: RestateContext, layout: Layout, keys: readonly string[]): Promise<void> {
   const { cluster } = context.deps;

@@ -18,8 +18,9 @@ export interface Staging {
 const FILES_AT_A_TIME = 4;
 
 /**
- * The copy gets its own id and directory. The new cluster prunes it in time, and would otherwise delete a snapshot of
- * the old cluster. The id depends only on the run, so a resumed run finds its own files.
+ * Gives the copy of a snapshot its own id and directory. The new cluster eventually prunes the copy, and would
+ * otherwise delete a snapshot of the old cluster. The id depends only on the run and the log, so a resumed run finds
+ * its own files.
  */
 function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): PartitionSnapshot {
   const id = formatSnapshotId(BigInt(`0x${sha256(Buffer.from(`${runId} ${logId}`)).slice(0, 32)}`));

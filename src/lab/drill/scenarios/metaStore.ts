@@ -136,7 +136,8 @@ async function divide(scene: Scene): Promise<string> {
   const { sandbox, connection } = access;
   const last = await lastMembers(scene);
   const spare = serverIds(scene).find((id) => !last.includes(id));
-  // The wrong side gets one member of the last loglet, which the right side cannot reach, and one spare server.
+  // The side to discard (`wrong`) gets one spare server and one member of the last loglet. The other side cannot reach
+  // that member.
   const wrong = [...last.slice(-1), ...(spare === undefined ? [] : [spare])];
   const right = serverIds(scene).filter((id) => !wrong.includes(id));
   await pauseMembers(sandbox, wrong, app.clock);
@@ -165,7 +166,7 @@ export const splitBrain: Scenario = {
   },
   disaster: divide,
   answers: async ({ access, logId }) => {
-    // The right side is the one in this MetaStore, because the clients continued there.
+    // Keep the side that this MetaStore records, because the clients continued there.
     const chain = await access.connection.cluster.metaStore.get(logId);
     return {
       'one-plane': 'wait',

@@ -186,7 +186,8 @@ export const restateStuckLog: RestateScenario = {
   cluster: { metaStores: ['etcd'], backup: 'none' },
   // The manual seal specifies the tail, so the log must not grow after the tail was read.
   callers: 'pause',
-  // With two replicas of each of three partitions, the survivor would have to rebuild one from its own incomplete copy of the log.
+  // Put every partition on every node. With only two replicas of each of the three partitions, the survivor would have
+  // to rebuild one partition from its own incomplete copy of the log.
   prepare: async (scene) => {
     const { bank, cluster, nodes, logs, app } = scene;
     await again(scene, () => cluster.setReplication({ log: { node: 2 }, partition: { node: nodes.length } }));

@@ -37,7 +37,10 @@ export class CallLoad {
     await Promise.all(Array.from({ length: WORKERS }, () => this.#work(signal)));
   }
 
-  /** Suspends the pacing until `more` further calls are acknowledged. Returns the total that this will be. */
+  /**
+   * Suspends the pacing until `more` further calls are acknowledged. Returns the total number of acknowledged calls at
+   * that point.
+   */
   hurry(more: number): number {
     this.#wanted = this.acknowledged + more;
     return this.#wanted;

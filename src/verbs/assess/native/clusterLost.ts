@@ -19,7 +19,8 @@ export function findClusterLost(
   const unheard = [...servers].flatMap(([id, { state }]) =>
     state === 'unreachable' || state === 'foreign' ? id : [],
   );
-  // Spare servers hold no loglet either. While others are unreachable, only new disks everywhere else suggest a total loss.
+  // The reachable servers may just be spares, which hold no loglets. So if some servers are unreachable, a total loss
+  // is reported only if the reachable ones have new disks.
   const hasOnlyNewDisks =
     answers.some(({ kind }) => kind === 'unadmitted') && answers.every(({ kind }) => kind !== 'answered');
   if (unheard.length > 0 && !hasOnlyNewDisks) return [];

@@ -127,13 +127,19 @@ function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: 
   );
 }
 
-/** A stale register is no basis for releasing anything or recording a loss. */
+/**
+ * Checks that the log's register is usable. A log must not be released, and no loss recorded, based on a stale
+ * register.
+ */
 function canRelease(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {
   const log = state.logs.find(({ logId }) => logId === finding.logId);
   return log !== undefined && isUsable(log, runChecks(state));
 }
 
-/** Plans with the unreachable servers that the command names in `--replace`, whose copies are recreated elsewhere. */
+/**
+ * Whether the proposed repair has work to do. The plan recreates the copies of the unreachable servers that the command
+ * names in `--replace`.
+ */
 function canRepair({ clusterId: id, name }: Cluster, observed: ClusterState, { command }: Proposal): boolean {
   const replace = (command.args.find((_, index, args) => args[index - 1] === '--replace')?.split(',') ??
     []) as ServerId[];

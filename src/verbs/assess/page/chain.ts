@@ -6,7 +6,7 @@ import { html, type Markup } from './markup.ts';
 const SCALE_PERCENT = 92;
 /** Shorter segments are drawn together with their neighbours, because they would be too narrow to see. */
 const LEAST_PERCENT = 1.5;
-/** The width that a position needs for its label, for each digit, on the narrowest screen. */
+/** The width of one digit of a position's label on the narrowest screen, in percent. */
 const PERCENT_PER_DIGIT = 3.5;
 
 /** Draws a log to scale: its segments, the copies on each server, the reach of the backup, and the missing positions. */

@@ -8,7 +8,10 @@ import type { Clock } from '../../../system/ports.ts';
 import type { Assessment } from '../result.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 
-/** A gap that a base has closed stays critical this long, so that it is noticed. `backups list` shows it until it is pruned. */
+/**
+ * After a new base has closed a gap, the gap is still reported as critical for this long, so that operators notice it.
+ * `backups list` shows the gap until it is pruned.
+ */
 const GAP_CRITICAL_MS = 86_400_000;
 const FOLLOW = nextCommand('backup', '--follow', '--data');
 

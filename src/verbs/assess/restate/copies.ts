@@ -17,7 +17,7 @@ export interface PartitionCopies {
   /** Replicas on nodes that are unreachable but still belong to the cluster. */
   readonly unreachable: number;
   readonly stalled: readonly (StalledReplica & { readonly name: string })[];
-  /** The last LSN that was trimmed from its log. */
+  /** The last LSN that was trimmed from the partition's log. */
   readonly trimmed: bigint;
 }
 

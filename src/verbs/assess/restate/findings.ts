@@ -304,8 +304,8 @@ function serves(
 }
 
 /**
- * If no node has cached the registers, another playbook applies: it asks for other evidence, and the nodes themselves
- * say what not to do.
+ * Chooses the playbook for a lost metadata store. A built-in store gets a different playbook if no node has cached its
+ * registers. That playbook asks for other evidence, and the nodes themselves say what not to do.
  */
 function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?: string } {
   // The recommended command is enough here, because no node has to be stopped or started.
@@ -315,8 +315,8 @@ function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?:
 }
 
 /**
- * Lists the logs in this state that need their own advice. There are none if the store is lost or stale, or if segments
- * are withheld, because that must be fixed first. Logs that cannot be sealed are also excluded.
+ * Lists the logs whose `taking` has this value, except those that cannot be sealed. Returns none if the store is lost
+ * or stale, or if segments are withheld, because that problem must be fixed first.
  */
 function stuckLogs({ logs, metaStore, outdated, isWithheld }: RestateState, taking: string): AssessedLog[] {
   if (metaStore.health === 'lost' || outdated !== undefined || isWithheld) return [];

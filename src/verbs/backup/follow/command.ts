@@ -117,7 +117,8 @@ function withRecords(
   const records = new RecordFollower({ ...deps, alarms, emit });
   const pointsEveryMs = options.duration('restorePoints');
   const schedule = {
-    // Each restore point has a base, so with points another one is needed only if theirs are late or unusable.
+    // Each restore point includes a base. If points are scheduled, a separate base is needed only if a point's base is
+    // late or unusable.
     everyMs: pointsEveryMs === undefined ? BASE_EVERY_MS : 1.5 * pointsEveryMs,
     keepMs: options.duration('keepPointsFor') ?? POINTS.keepMs,
   };
@@ -145,7 +146,7 @@ function createKeeper(
   const key = ownClusterKey(connection);
   const points = openPoints(connection);
   const pruner = new Pruner(app);
-  // The time range is kept whole here, because another follower may retain it for longer.
+  // Keep every restorable moment, because another follower may be configured to retain a longer time range.
   const pruneData = (cluster: string): Promise<number> =>
     pruner.prune(new RecordArchive(points.repository, BigInt(cluster)), 0);
   return new PointKeeper(

@@ -55,7 +55,8 @@ export interface BackupFollower {
 }
 
 /**
- * The interval for polling which registers changed: at least `ms`, and at least `times` the duration of the last poll.
+ * The interval between polls for changed registers. It is at least `ms`, and at least the duration of the last poll
+ * multiplied by `times`.
  */
 const POLL = { ms: 50, times: 4 } as const;
 

@@ -52,7 +52,7 @@ export class RecordFollower {
     return this.#archiver.archive;
   }
 
-  /** Makes the archive state soon that it is complete, even if the logs are idle. */
+  /** Makes the next round record the time up to which the archive is complete, even if the logs are idle. */
   requestHeartbeat(): void {
     this.#archiver.requestHeartbeat();
   }
@@ -103,8 +103,8 @@ export class RecordFollower {
     const before = this.#status;
     const { number, start, completeUntil } = history;
     const isOther = number !== before.history?.number;
-    // Only a history that this follower saw begin, or that was never complete, is news. A history that never became
-    // complete passes its gaps on to the next one, and they count once.
+    // Report a history's gaps only if this follower saw the history begin, or if the history was never complete. A
+    // history that never became complete passes its gaps on to the next one, so they must not be reported twice.
     const isRepeated = before.history !== undefined && before.history.completeUntil === undefined;
     const isNews =
       isOther && !isRepeated && (isNewHistory || completeUntil === undefined || before.history !== undefined);

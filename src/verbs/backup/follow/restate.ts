@@ -13,7 +13,7 @@ interface FollowSetsDeps extends SetBackupDeps {
   readonly emit: (event: FollowEvent) => void;
 }
 
-/** The alarms of the tasks that run next to this one. They give no reason to back up the registers again. */
+/** The alarms that concurrent tasks raise. They do not trigger another backup of the registers. */
 const OF_OTHER_TASKS: readonly AlarmKind[] = [
   'restorePointFailing',
   'archiveGap',

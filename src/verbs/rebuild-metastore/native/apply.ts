@@ -52,7 +52,7 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
  * It also bounds how many logs are sealed without a register if the MetaStore fails during the run.
  */
 const AT_A_TIME = 350;
-/** A repository has no batches, so the concurrent logs take turns. */
+/** The limit on concurrent requests to the repository. Unlike requests to the servers, they cannot be batched. */
 const REPOSITORY_REQUESTS = 32;
 
 /**

@@ -38,7 +38,7 @@ export interface PlanInput {
   readonly recoveryId: RecoveryId;
   /** Set if the fence is already raised: the generation that it was raised with. */
   readonly generation?: Generation;
-  /** With `generation`: the highest generation that any server had before the fence. */
+  /** The highest generation that any server had before the fence. Used only if `generation` is set. */
   readonly stood?: Generation;
   /** Give every register the new generation, even a correct one, because the MetaStore that held it may come back. */
   readonly renew?: boolean;
@@ -76,7 +76,7 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   };
 }
 
-/** Whether the plan would change a register, or refuse to. */
+/** Whether the plan would install a chain for some log, or refuse to rebuild one. */
 export function isRebuildNeeded(input: PlanInput): boolean {
   const { logs } = planLogs(input, nextGeneration(input.observation, input.recoveryId));
   return logs.some(({ decision }) => decision === 'install' || decision === 'refuse');
@@ -178,8 +178,8 @@ function nothingToDo({ chain: _, renewed: __, ...plan }: LogPlan): LogPlan {
 }
 
 /**
- * Returns the highest generation before the fence. A recovery takes the number after the highest it saw, so the
- * previous number is a lower bound.
+ * Returns the highest generation that existed before the fence. A recovery takes the number after the highest that it
+ * saw, so the number before its own is a lower bound.
  */
 function stoodBefore({ generation, stood }: PlanInput): Generation | undefined {
   if (generation === undefined) return undefined;

@@ -179,7 +179,8 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
     if (current === undefined || log.renewed !== true || !isTrimOf(planned, current)) break;
     // An earlier run wrote this value and was killed right afterwards.
     if (sameGeneration(current.generation, planned.generation)) return current;
-    // Only a trim can get past the fence, because it changes the register first. The servers refuse the rest of it.
+    // Only a trim can change the register after the fence, because a trim writes the register first. The fenced servers
+    // refuse its remaining steps.
     const version = planned.version + current.version - (log.registerBefore?.version ?? 0);
     chain = { ...current, generation: planned.generation, version, generationStart: version, frozen: true };
     expected = identityOf(current);

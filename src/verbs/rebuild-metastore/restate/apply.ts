@@ -62,7 +62,7 @@ function inPlaceSteps(
   let wasInspected = mustInspect;
   const inspectOrPrepare = (): Steps<RegistersApplyInput> => {
     if (mustInspect) return inspectionSteps(plan, saved);
-    // An inspection replaces the plan in `saved`, so remember the decision.
+    // An inspection replaces the plan in `saved`, so remember whether the earlier plan called for one.
     const isInspected = (): boolean => {
       wasInspected ||= saved.value.plan.inspection !== undefined;
       return wasInspected;
@@ -93,8 +93,9 @@ function inPlaceSteps(
         givesUpNodes || fillers > 0n
           ? `Store about ${fillers} records that have no effect after the ends of the shortened logs. They advance each partition's sequence numbers, so that other partitions do not drop its new messages as duplicates.`
           : undefined,
-      // An inspected partition reads its old loglet up to the seal that held the log. If the lost nodes were disabled,
-      // it could repair that loglet and read past the new end. They are therefore disabled only after the restart.
+      // Disable the lost nodes only after the restart. An inspected partition reads its old loglet up to the seal that
+      // held the log. If the lost nodes were already disabled, the partition could repair that loglet and read past the
+      // log's new end.
       postponed: () => (wasInspected ? NODES : undefined),
     }),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),

@@ -62,7 +62,8 @@ async function copyToNode(
         firstOffset += BigInt(batch.records.length);
       }
   } catch (error) {
-    // An interrupted run has already sealed the loglet, and it seals only after storing everything.
+    // A conflict means that an interrupted run has already sealed the loglet. A run seals only after storing
+    // everything.
     if (isPortError(error, 'conflict')) return;
     throw error;
   }

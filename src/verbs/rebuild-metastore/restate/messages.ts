@@ -66,7 +66,8 @@ export async function storeFillers(input: SavedInput): Promise<void> {
           firstOffset += BigInt(records.length);
         }
       } catch (error) {
-        // An interrupted run has already sealed the loglet, and it seals only after storing everything.
+        // A conflict means that an interrupted run has already sealed the loglet. A run seals only after storing
+        // everything.
         if (isPortError(error, 'conflict')) continue;
         throw error;
       }

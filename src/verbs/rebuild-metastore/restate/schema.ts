@@ -34,7 +34,7 @@ const applicationLossSchema = z.strictObject({
   since: z.number().exactOptional(),
   /** The time of the newest record that survives and is given up. */
   until: z.number().exactOptional(),
-  /** The partition's invocations that a surviving record mentions after the cut. */
+  /** The partition's invocations that are mentioned in surviving records after the cut. */
   invocations: z.array(
     z.strictObject({
       id: z.string(),
@@ -72,7 +72,10 @@ const restateLogSchema = z.strictObject({
       to: positionSchema,
     })
     .exactOptional(),
-  /** The loglet with which a shortened log uses up the sequence numbers that other partitions have already seen. */
+  /**
+   * The loglet of filler records in a shortened log. The fillers use up the sequence numbers that other partitions have
+   * already seen.
+   */
   fillers: z.strictObject({ logletId: z.string(), count: positionSchema }).exactOptional(),
   problems: z.array(z.string()),
   wouldSettle: z.array(z.array(serverIdSchema)),

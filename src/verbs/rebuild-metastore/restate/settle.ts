@@ -184,9 +184,9 @@ function fillerMs({ logs }: RegistersPlan): number {
 }
 
 /**
- * Raises the epochs of the unverified partitions. A surviving node reports the last leaders that it heard of, but nodes
- * that were started learn of later leaders from the logs after joining, and their partitions follow those. Returns the
- * nodes that still use a superseded epoch and must be restarted.
+ * Raises the epochs of the unverified partitions. A surviving node reports only the last leaders that it heard of.
+ * Nodes that were started can learn of later leaders from the logs after joining, and their partitions then follow
+ * those leaders. Returns the nodes that still use a superseded epoch and must be restarted.
  */
 async function raiseEpochs(input: SavedInput, unverified: readonly number[]): Promise<string[]> {
   const { deps, extra, clock, plan: written } = input;

@@ -44,7 +44,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
           `set aside ${name}`,
           `Stop ${name}, copy its part of the lost store, and move that part aside.`,
           async (processControl, node, runId) => {
-            // If nodes are lost, no other node has this one's state, so it must shut down cleanly.
+            // If nodes are lost, no other node has a copy of this node's state, so this node must shut down cleanly.
             await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
             await processControl.setMetadataAside(node, runId);
           },

@@ -171,8 +171,8 @@ async function repairCopy(
   { missing, damaged, sources, server: target }: CopyRepair,
 ): Promise<Amount> {
   const task = { generation, logletId, target, sources, pace };
-  // A store that missed the end of the segment is still unsealed if no close record could be built, which happens when
-  // no reachable server has the successor.
+  // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store that
+  // missed the end of the segment is still unsealed.
   await logServers.get(target)?.seal(generation, [logletId]);
   for (const span of damaged) await copyEntries(logServers, task, span);
   if (missing !== undefined) await copyEntries(logServers, task, missing);

@@ -28,8 +28,8 @@ const TRIMS = 5;
 const CHANGE_AGAIN_MS = 1_000;
 
 /**
- * Restate makes the copies, but does not re-replicate old records. A replica that has begun to read a log stops permanently at a
- * record that is gone, and restarts from a snapshot once that record is trimmed.
+ * Waits for Restate to make the copies. Restate does not re-replicate old records, so a replica that reads a log can
+ * get stuck at a record that is gone. The replica restarts from a snapshot only once that record is trimmed.
  */
 export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
   const { plan, deps, clock } = input;

@@ -103,7 +103,10 @@ export function thinLogs(
   });
 }
 
-/** The chains of these logs without their thin segments. A log keeps them if its snapshot lacks one of their records. */
+/**
+ * Returns the chains of these logs without their thin segments (see `ThinLog`). A log is left out if its snapshot does
+ * not cover every record of those segments.
+ */
 export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<number, Segment[]> {
   return new Map(
     thin.flatMap(({ logId, end, archived }) => {

@@ -10,8 +10,8 @@ import { withProgress } from '../../../system/progress.ts';
 import { setOf, type UnwrittenPoint } from '../../restore/restate/copies.ts';
 
 /**
- * A point reuses Restate's newest snapshot unless it is further behind than this. Each new snapshot makes Restate prune
- * an old one, which a point that relies on volume copies may need.
+ * A point reuses Restate's newest snapshot unless the snapshot is more than this many records behind its log. Each new
+ * snapshot makes Restate prune an old one, and a point that relies on volume copies may still need the old one.
  */
 const REUSE_WITHIN = 50_000n;
 const LOGS_AT_A_TIME = 4;

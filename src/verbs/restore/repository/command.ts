@@ -10,7 +10,10 @@ import { planRestoreCluster, restoreClusterKind } from './apply.ts';
 import { findClusterAt, findPoint, parseTime, type Selected, selectPoint, selectTime } from './select.ts';
 import { observeNodes, withDestination } from './target.ts';
 
-/** Decides where the data of a restore comes from. Unless `--from` says so, the nodes' own data is preferred. */
+/**
+ * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from` says
+ * otherwise, the volumes are preferred.
+ */
 export async function usesVolumes(
   connection: RestateConnection,
   wanted: string,
@@ -31,7 +34,8 @@ export async function usesVolumes(
   const point = await findPoint(connection, wanted);
   if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
   if (wanted !== 'latest') return point?.base === undefined;
-  // Without a fingerprint or a backup there is no cluster to look for, and the other path reports that.
+  // Without a fingerprint or a backup there is no cluster to look for in the repository. The restore from volumes
+  // reports that problem.
   const isKnown =
     connection.config.cluster.fingerprint !== undefined ||
     (await connection.backups?.clusters())?.length === 1;

@@ -130,7 +130,10 @@ export async function verifyPointData(
   }
 }
 
-/** `latest` takes a proven cut without being asked if that gives up no more than this. The archive lags about as much. */
+/**
+ * `latest` chooses a proven cut automatically if that cut is at most this much earlier. The archive lags by about as
+ * much anyway.
+ */
 const NEGLIGIBLE_MS = 1_000;
 
 /** Reads everything that a moment needs. `Infinity` stands for the latest moment. */

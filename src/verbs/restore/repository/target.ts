@@ -110,7 +110,10 @@ export async function withDestination(deps: RestateDeps, target: Target, old: Fo
   return { ...target, problems, destination: destination.url };
 }
 
-/** Returns `undefined` if the cluster is one of ours and none of its nodes runs. */
+/**
+ * Describes the cluster with the fingerprint `owner` if it is unknown to the repository or is still running. Returns
+ * `undefined` otherwise, or if there is no repository.
+ */
 async function describeOwner({ backups, cluster }: RestateDeps, owner: bigint): Promise<string | undefined> {
   if (backups === undefined) return undefined;
   const ref = (await backups.list(owner)).at(-1);

@@ -109,7 +109,7 @@ export interface SealState extends Pick<SealPlan, 'place' | 'metaStore' | 'membe
   readonly segment: Segment;
   /** Whether the reachable servers can host the next loglet. */
   readonly canGoOn: boolean;
-  /** The points about the chain itself that could not be proven. */
+  /** The facts about the chain itself that could not be proven. */
   readonly doubts: readonly string[];
 }
 

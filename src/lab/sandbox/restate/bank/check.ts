@@ -50,7 +50,8 @@ export async function checkBank(bank: Bank, allowance: Allowance = {}): Promise<
 
 async function finishOpenJobs(bank: Bank, allowance: Allowance): Promise<Observation['jobs']> {
   const { ledger } = bank;
-  // Going back to a restore point reopens the jobs that finished after it, and so does losing the records of their end.
+  // A finished job is open again if the cluster went back to a restore point before it finished, or if the records of
+  // its completion were lost.
   const closedBefore = allowance.restorePoint?.at ?? Infinity;
   const open = ledger.payments.filter(
     (payment) =>

@@ -28,7 +28,10 @@ const paymentSchema = z.strictObject({
   job: jobSchema.exactOptional(),
   begunAt: z.number(),
   acknowledgedAt: z.number().exactOptional(),
-  /** When a check attributed the damage to this payment to a stated loss. Later checks ignore the payment. */
+  /**
+   * The time at which a check found this payment damaged and attributed that to a stated loss. Later checks ignore the
+   * payment.
+   */
   writtenOffAt: z.number().exactOptional(),
   /** A stated loss may have included the record of its idempotency key, so repeating the request could run it again. */
   keyMayBeLost: z.literal(true).exactOptional(),
