@@ -140,7 +140,7 @@ it('fits the report to the terminal, keeping the first sentence and the next com
   expect(shown(100).join('\n')).toContain('Log 1: takes no appends');
 });
 
-it('asks whether an unreachable MetaStore is only stopped', async () => {
+it('points out that an unreachable MetaStore might just be stopped', async () => {
   const { ops } = await grown(1);
   const silent = () => Promise.reject(new PortError('unavailable', { subject: 'list', message: 'refused' }));
   const { description } = ops.metaStore;

@@ -59,7 +59,7 @@ describe('the picture in the terminal', () => {
     expect(row(facts, 'segment')).toMatch(/^ {2}segment +\|1-+\|2-+>$/);
   });
 
-  it('keeps the unavailable servers if there are too many to show', () => {
+  it('still shows an unavailable server when there are too many servers to show them all', () => {
     const nodeset = Array.from({ length: 30 }, (_, index) => `s${index + 1}`);
     const segments = [{ index: 0, start: 0n, nodeset, holders: nodeset.slice(0, -1) }];
     const facts = chain([10], { segments });

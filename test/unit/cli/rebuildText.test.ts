@@ -21,7 +21,7 @@ it('abridges a long chain to its ends, and says how much is left out', async () 
   expect(text).toMatch(/^ {2}19 {2}19 on {2}ACTIVE/m);
 });
 
-it('shows in plain text what may be lost, which servers would settle it, and the consent flags', async () => {
+it('shows the possible loss, the servers to bring back and the consent flags in plain text', async () => {
   const cluster = await long();
   for (const member of await cluster.members()) member.kill();
   const text = rebuildText(await planned(operationsOn(cluster)));

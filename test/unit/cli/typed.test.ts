@@ -57,7 +57,7 @@ describe('the advice after a plan', () => {
   });
 });
 
-test('leaves a sentence unchanged if it marks no command', () => {
+test('leaves a sentence unchanged if it contains no marked command', () => {
   const sentence = 'Next: run the same command with care';
   const notes: string[] = [];
   const voices = { reporter: { note: (text: string) => notes.push(text) } } as unknown as Parameters<

@@ -83,7 +83,7 @@ test('treats a closed prompt as an interruption', async () => {
   });
 });
 
-test('an error says what happened, what is true, and what to do next', () => {
+test('an error shows its code, what happened, the resulting state and the next step', () => {
   const error = new DrError('E_UNSEALABLE', {
     message: 'Three are silent.\nNothing was changed.',
     hint: 'Start s1.',

@@ -44,7 +44,7 @@ test('redraws the screen in place on a terminal, and otherwise prints one line p
   };
   const [, first = '', second = ''] = written({ isTTY: true, columns: 20, rows: 6 }).split('\u001b[H');
   expect(second).toBe(first);
-  // The six rows are three for the start of the screen, two for the next command, and one for the cursor.
+  // Of the six rows, three show the start of the screen, two show the next command, and one holds the cursor.
   expect(first.replaceAll('\u001b[K', '').split('\n').slice(0, 4)).toEqual([
     'x'.repeat(20),
     'row 0',

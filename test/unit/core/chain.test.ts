@@ -96,11 +96,11 @@ describe('a later version of a chain', () => {
     ['nodeset', { nodeset: elsewhere }],
     ['durability', { durability: { kind: 'majority' } }],
     ['sequencer', { sequencer: { serverId: serverId('s1'), incarnation: incarnation('another') } }],
-  ])('counts as rewriting a segment if it changes its %s', (_, change) => {
+  ])('counts as a rewrite if it changes the %s of a segment', (_, change) => {
     expect(rewrittenSegments(sound, changed(1, change))).toEqual([1]);
   });
 
-  test('counts as rewriting a segment that it omits, unless the segment was trimmed from the front', () => {
+  test('counts as a rewrite if it omits a segment that was not trimmed from the front', () => {
     expect(rewrittenSegments(sound, { ...without(0), trimPoint: 9n })).toEqual([0]);
     expect(rewrittenSegments(sound, { ...without(2), trimPoint: 20n })).toEqual([2]);
   });

@@ -93,7 +93,7 @@ describe('decoding a loglet copy that a server sends', () => {
     expect(descriptors.copy(text(), bytes).state).toBe(first);
   });
 
-  test('keeps the claimed digest and the received descriptor, even if another server sent one that matches the digest', () => {
+  test('keeps a descriptor that does not match its claimed digest, even if another server sent the matching one', () => {
     const descriptors = new Descriptors();
     descriptors.copy(text(), bytes);
     const other = { ...descriptor, start: 4n };

@@ -98,7 +98,7 @@ test('the size estimate is exact at the boundary, even with the longest names', 
   expect([isPlainWithin(chain, length - 1), isPlainWithin(chain, length)]).toEqual([false, true]);
 });
 
-test('a register is reported from half of the limit on, and is full before it reaches the limit', () => {
+test('a register is reported once it uses half of the size limit, and counts as full before it reaches the limit', () => {
   const chain = longChain(500);
   const sizeBytes = compact(chain).length;
   const at = (share: number) => measureRegister(chain, { of: 'etcd', bytes: Math.round(sizeBytes / share) });

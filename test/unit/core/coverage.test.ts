@@ -8,7 +8,7 @@ test.each([
   { stores: ['retired', 'in service'], why: ['silent'] },
   { stores: [], why: ['silent'] },
 ])(
-  'with unknown rules, an unreachable server may hold a successor unless it has stores and all are retired: $stores',
+  'with unknown rules, an unreachable server is ruled out as a host only if all its known stores (at least one) are retired: $stores',
   ({ stores, why }) => {
     const world = new World(1);
     world.silence('s1');

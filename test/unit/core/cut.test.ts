@@ -4,7 +4,10 @@ import { type LogletId, logId, logletId, type ServerId, serverId } from '../../.
 import { findCut, type PausedLog, type StateAfter } from '../../../src/core/restorePoint.ts';
 import { LOG, TestCluster } from '../../support/cluster.ts';
 
-/** A log on s1, s2 and s3 with majority durability that was paused at 5, and the same log continued in a new loglet. */
+/**
+ * Returns a log that was paused at 5, and a later chain in which that log continues in a new loglet. The log is on s1,
+ * s2 and s3, with majority durability.
+ */
 async function scene() {
   const world = await TestCluster.start({ servers: 3, durability: { kind: 'majority' } });
   const chain = (await world.metaStore.get(LOG)) as Chain;
@@ -26,7 +29,7 @@ test('finds a cut when a paused log still ends with the same loglet', async () =
   expect(findCut([paused], after(chain))).toEqual({ shown: true, ends: new Map([[LOG, 5n]]) });
 });
 
-test('ignores a successor only if a seal quorum of it was never activated', async () => {
+test('ignores a successor only if a seal quorum of its servers never activated it', async () => {
   const { paused, wentOn, successor } = await scene();
   expect(findCut([paused], after(wentOn, [[successor, ['s1', 's3']]]))).toMatchObject({ shown: true });
   expect(findCut([paused], after(wentOn, [[successor, ['s1']]]))).toMatchObject({ shown: false });

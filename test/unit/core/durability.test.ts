@@ -60,7 +60,7 @@ test('the description of a rule mentions zones only if it requires more than one
   ]);
 });
 
-test('reports no number of losses until unsealable for a loglet that can never commit', () => {
+test('lossesUntilUnsealable returns undefined for a loglet that can never commit', () => {
   const system = quorumSystem({ kind: 'count', copies: 4 }, nodeset(3));
   expect(lossesUntilUnsealable(system, new Set(system.members))).toBeUndefined();
 });

@@ -48,7 +48,7 @@ describe('the stores of a server', () => {
   const remembers = (world: World, segment: Partial<Segment>) =>
     world.snapshot('snapshot', { ...world.chain, segments: [{ ...lastSegment(world.chain), ...segment }] });
 
-  test('include the store that it answers with, whether admitted or not', () => {
+  test('include the store that the server reports, whether admitted or not', () => {
     const world = new World();
     world.answerAs('unadmitted', 's2');
     world.silence('s3');

@@ -43,7 +43,7 @@ describe('failure domains', () => {
     expect(describeLosses(losses)).toBe('zone eu/a and eu/b; server s1');
   });
 
-  test('may include a member without a location only if a zone is lost, not just a server', () => {
+  test('may include a member with no location when a zone is lost, but not when only another server is lost', () => {
     const fate = (...zones: string[]) =>
       isLost({ id: 'm1' }, [
         { level: 'zone', names: zones },
@@ -74,7 +74,7 @@ describe('fatal losses', () => {
     expect([losses.length, complete]).toEqual([64, false]);
   });
 
-  test('are not searched among sets that cannot become fatal', () => {
+  test('are found by a search that skips the sets that cannot become fatal', () => {
     expect(minimalFatalLosses('server', inOneZone(16), (lost) => lost.length === 16).complete).toBe(true);
   });
 
@@ -128,7 +128,7 @@ describe('a loglet on s1, s2 and s3, of six servers', () => {
     ['the lost cannot hide a successor', ALL, ['s1', 's4'], { rebuildProven: true, atRisk: false }],
     ['the lost can hide a successor', ALL, ['s1', 's4', 's5'], { rebuildProven: false, atRisk: false }],
     ['no seal quorum is left', MAJORITY, ['s1', 's2'], { rebuildProven: false, atRisk: true }],
-  ])('is judged for a proven rebuild and for risk when %s', (_, durability, ids, expected) => {
+  ])('gets the right rebuildProven and atRisk results when %s', (_, durability, ids, expected) => {
     const loglet = { nodeset, durability, universe, nextRules: [rule(3, durability)] };
     const lost = new Set(ids.map(serverId));
     const { rebuildProven } = judgeLoglet(loglet, lost);

@@ -16,13 +16,13 @@ const sealed = (name: string, localTail: bigint, tailAtSeal = localTail) => ({
 });
 
 describe('two reconfigurers that reach different survivors of one loglet', () => {
-  // a stored entries up to 5, and b and c up to 3. Two copies make an entry durable.
+  // Server `a` stored entries up to 5, and servers `b` and `c` up to 3. Two copies make an entry durable.
   it('may infer different tails, both valid because nothing above 3 was acknowledged', () => {
     expect(inferTail(loglet, [sealed('b', 3n), sealed('c', 3n)])).toMatchObject({ tail: 3n });
     expect(inferTail(loglet, [sealed('a', 5n), sealed('b', 3n)])).toMatchObject({ tail: 5n });
   });
 
-  it('do not count repaired entries as committed, because the other may still install the lower boundary', () => {
+  it('do not count repaired entries as committed, because the other reconfigurer may still install a lower boundary', () => {
     const repaired = [sealed('a', 5n), sealed('b', 5n, 3n)];
     expect(committedLowerBound(loglet, repaired)).toBe(3n);
     expect(committedLowerBound(loglet, [sealed('a', 5n), sealed('b', 5n)])).toBe(5n);
@@ -38,7 +38,7 @@ describe('open copies that are queried one after another during appends', () => 
   const tailOf = (...answers: Parameters<typeof foreseenAtSeal>[0]) =>
     inferTail(loglet, foreseenAtSeal(answers));
 
-  it('are no contradiction, because the entries that the last one reports have since reached the others', () => {
+  it('are not a contradiction when the last copy reports more entries, because the others have since received them', () => {
     expect(tailOf(open('a', 97n, 95n), open('b', 98n, 96n), open('c', 100n, 100n))).toEqual({
       kind: 'tail',
       tail: 100n,
@@ -51,7 +51,7 @@ describe('open copies that are queried one after another during appends', () => 
     const answers = [sealed('a', 97n), sealed('b', 98n), open('c', 100n, 100n)];
     expect(tailOf(...answers)).toMatchObject({
       tail: 98n,
-      // If one of them is stopped, the others may have acknowledged every entry, so c's report is then accepted.
+      // If `a` is stopped, the other servers may have acknowledged every entry, so the report of `c` is then accepted.
       contradiction: { from: 98n, to: 100n, said: 'c', heldBy: ['c'], lackedBy: ['a'] },
     });
   });

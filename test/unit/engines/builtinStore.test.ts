@@ -57,7 +57,7 @@ test.each([
   expect(await store.health()).toMatchObject({ health });
 });
 
-test('provisions the oldest node, because all others know it even if it knows none of them', async () => {
+test('provisions the oldest node, which every other node knows even if the oldest knows none of them', async () => {
   const provisioned: string[] = [];
   const ask = async (address: string, { method }: Call) => {
     if (method.endsWith('/Provision')) return provisioned.push(address);

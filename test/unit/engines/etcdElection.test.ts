@@ -40,7 +40,7 @@ describe('members that answer without a leader', () => {
     expect(etcd.naps()).toBe(3);
   });
 
-  test('are given no time in a minority, and only limited time in a majority', async () => {
+  test('are not waited for if they are a minority, and only for a limited time if they are a majority', async () => {
     const alone = etcdOf(['m1'], 1);
     expect(await alone.states()).toEqual(['alone', 'silent', 'silent']);
     expect(alone.naps()).toBe(0);

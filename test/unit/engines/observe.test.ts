@@ -4,7 +4,7 @@ import { observe } from '../../../src/engines/native/observe.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-test('reports a named surviving MetaStore that is unreachable', async () => {
+test('reports a surviving MetaStore by name if it is unreachable', async () => {
   const list = () => Promise.reject(new PortError('unavailable', { subject: 'list', message: 'no answer' }));
   const metaStores = [{ name: 'old', metaStore: { list } as never }];
   const { rejected } = await observe(operationsOn(await TestCluster.start()), { metaStores });

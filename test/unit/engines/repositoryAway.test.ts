@@ -16,7 +16,7 @@ import { SeededRandom } from '../../support/seededRandom.ts';
 const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-away-'));
 afterAll(() => rm(dir, { recursive: true }));
 
-it('a client that connected while the repository was unavailable binds loglets to it once it is back', async () => {
+it('a client that connected during a repository outage binds loglets to the repository once it is back', async () => {
   const [place, away] = [join(dir, 'repository'), join(dir, 'away')];
   const repository = await openFileRepository(`file://${place}`, { create: true });
   const repositoryId = await ensureRepositoryIdentity(repository, { repositoryId: CLUSTER_ID, now: 1 });

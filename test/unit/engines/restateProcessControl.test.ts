@@ -15,7 +15,10 @@ import { VirtualClock } from '../../support/virtualClock.ts';
 const PLACE: NodeLocation = { name: 'restate-1', address: 'http://restate-1.restate-cluster:5122' };
 const RUN = '01RUN';
 
-/** Returns the instructions to stop a node, set its metadata aside and start it. The operator follows each at once. */
+/**
+ * Returns the instructions to stop a node, set its metadata aside and start it. The simulated operator follows each
+ * instruction immediately.
+ */
 async function told(processControl: ProcessControl, place: NodeLocation = PLACE): Promise<string[]> {
   const said: string[] = [];
   const reporter = { ...silentReporter, note: (text: string) => void said.push(text) };

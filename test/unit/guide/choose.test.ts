@@ -5,7 +5,7 @@ import { payloads, TestCluster } from '../../support/cluster.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-it('when the MetaStore is lost, its playbook takes priority over earlier runs, except those for the MetaStore', async () => {
+it('the playbook for a lost MetaStore takes priority over earlier runs, unless they also recover the MetaStore', async () => {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a'));
   cluster.metaStore.lose();

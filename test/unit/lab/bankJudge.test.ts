@@ -135,7 +135,7 @@ describe('after a stated loss in partition 1, the judge', () => {
   });
 });
 
-it('a stated loss excuses a job that was waiting before it only if the job has a timer', () => {
+it('a stated loss excuses a job that was already waiting only if the job has a timer', () => {
   const allowance = { losses: [{ partition: 1, since: 15, until: 20 }] };
   const kinds = ['promise', 'awakeable', 'timer', 'delayed'];
   const found = kinds.map((kind) => judge([[job(kind, 11), 0, 0]], { jobs: { p0: null } }, allowance).kinds);
@@ -183,7 +183,7 @@ describe('after a restore to a point, the judge', () => {
 });
 
 describe('after the operator killed invocations, the judge', () => {
-  it('accepts one incomplete payment for each of them', () => {
+  it('accepts one incomplete payment for each killed invocation', () => {
     const killed = ['account/m1/receive', 'order/p1/run'];
     const found = judge(
       [
@@ -229,7 +229,7 @@ describe.each([2, 3, 5, 12])('with %i partitions', (count) => {
     expect(new Set(crossings(ledger).map(String)).size).toBe(2 * count * (count - 1));
   });
 
-  it('the load uses every delivery for every pair', () => {
+  it('the load uses every kind of delivery for every pair of partitions', () => {
     const ledger = emptyLedger(count);
     while (ledger.payments.length < 7 * count * count) addPayment(ledger, nextRoute(ledger), 0);
     expect(new Set(crossings(ledger).map(String)).size).toBe(3 * count * count);

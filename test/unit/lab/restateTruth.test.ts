@@ -53,7 +53,7 @@ describe('a Restate drill', () => {
   });
 });
 
-describe('the allowance of a recovery', () => {
+describe('the loss that a recovery is allowed', () => {
   const checkpoints = [
     { at: 100, tails: [10n, 10n, 10n] },
     { at: 200, tails: [20n, 20n, 20n] },
@@ -79,7 +79,7 @@ describe('the allowance of a recovery', () => {
     ]);
   });
 
-  it('is only the restore point when the cluster was restored to one', () => {
+  it('is defined by the restore point alone when the cluster was restored to a point', () => {
     const plan = { kind: 'restore-registers', point: { at: 150 }, logs: [{ logId: '0', end: 15n }] };
     expect(find(plan)).toEqual({ restorePoint: { at: 150, until: 300 } });
   });

@@ -47,7 +47,7 @@ test('entries accepted as lost are not served once the log has continued, even t
 });
 
 test.each([1n, 0n])(
-  '`repair` closes the loglet on a server that missed an accepted loss from %s on, even though it holds more entries',
+  '`repair` closes the loglet at %s on a server that missed the accepted loss, even though the server holds more entries',
   async (from) => {
     const cluster = await TestCluster.start();
     await cluster.client().append(payloads('a', 'b', 'c'));

@@ -111,7 +111,7 @@ describe('appends of one client', () => {
     expect(await log.append(payloads('b'))).toEqual({ outcome: 'acknowledged', positions: [1n] });
   });
 
-  test('fail as certainly not stored when both the sequencer and the MetaStore are down', async () => {
+  test('fail, and are reported as definitely not stored, when both the sequencer and the MetaStore are down', async () => {
     const cluster = await TestCluster.start();
     let isDown = false;
     const metaStore = around(cluster.metaStore, (name, call) =>
@@ -159,7 +159,7 @@ describe('appends of one client', () => {
 });
 
 describe('an append whose outcome is unknown', () => {
-  test('is acknowledged when the loglet ends above it', async () => {
+  test('is acknowledged when the loglet ends above its position', async () => {
     const cluster = await TestCluster.start();
     const log = cluster.client();
     await log.append(payloads('a'));
@@ -169,7 +169,7 @@ describe('an append whose outcome is unknown', () => {
     expect(await texts(log)).toEqual(['a', 'b']);
   });
 
-  test('is retried when the loglet ends below it', async () => {
+  test('is retried when the loglet ends below its position', async () => {
     const cluster = await TestCluster.start();
     const logServers = await returningAtSeal(cluster);
     const log = cluster.client({ logServers });
@@ -181,7 +181,7 @@ describe('an append whose outcome is unknown', () => {
     expect(await texts(log)).toEqual(['b', 'c']);
   });
 
-  test('fails with E_APPEND_FAILED when the loglet ends below it and retries are disabled', async () => {
+  test('fails with E_APPEND_FAILED when the loglet ends below its position and retries are disabled', async () => {
     const cluster = await TestCluster.start();
     const logServers = await returningAtSeal(cluster);
     const log = cluster.client({ logServers, append: { retryUnknown: false } });

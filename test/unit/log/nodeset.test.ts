@@ -68,7 +68,7 @@ describe('a nodeset', () => {
     expect(choice.choice === 'nodeset' && choice.nodeset.length).toBe(4);
   });
 
-  test('falls back to another policy that the rules allow, unless the request is firm', () => {
+  test('falls back to another policy that the rules allow, unless the request sets `firm`', () => {
     const rules = [rule({ kind: 'majority' })];
     const choice = chooseNodeset({ ...request, candidates: candidates(3, 1), rules });
     expect(choice.choice === 'nodeset' && choice.durability.kind).toBe('majority');

@@ -163,7 +163,7 @@ describe('two reconfigurers', () => {
     expect(await cluster.client().collectOrphans()).toEqual([]);
   });
 
-  test('a loglet whose write may still arrive is not an orphan until another loglet takes its index', async () => {
+  test('a loglet whose register write may still arrive is not an orphan until another loglet takes its segment index', async () => {
     const cluster = await TestCluster.start();
     const metaStore = around(cluster.metaStore, (name, call) =>
       name === 'compareAndSet'
@@ -177,7 +177,7 @@ describe('two reconfigurers', () => {
     expect(await cluster.client().collectOrphans()).toHaveLength(1);
   });
 
-  test('a loglet that lost its index is not an orphan until the winner is active', async () => {
+  test('a loglet that lost the race for its segment index is not an orphan until the winner is active', async () => {
     const cluster = await TestCluster.start();
     const metaStore = around(cluster.metaStore, (name, call) =>
       name === 'compareAndSet'
@@ -216,7 +216,8 @@ describe('two reconfigurers', () => {
     const chain = await chainOf(cluster);
     expect([chain.trimPoint, chain.segments.length]).toEqual([1n, 2]);
     expect(await texts(other, { from: 1n })).toEqual(['b']);
-    // The loglet of the first attempt lost its version to the trim, and its index to the second attempt.
+    // The loglet of the first attempt is an orphan: the trim took its chain version, and the second attempt took its
+    // segment index.
     expect((await other.collectOrphans()).length).toBe(1);
   });
 });
@@ -423,7 +424,7 @@ function losingAnswers(metaStore: MetaStore, count: number, then: () => Promise<
   });
 }
 
-/** A register that was restored from an old backup. */
+/** Simulates a MetaStore whose register was restored from an old backup. */
 function holding(metaStore: MetaStore, old: Chain): MetaStore {
   return around(metaStore, (name, call) => (name === 'get' ? Promise.resolve(old) : call()));
 }

@@ -26,7 +26,7 @@ test("a loglet that was sealed without its sequencer's knowledge has no lineariz
   expect(await cluster.client().checkTail()).toEqual({ kind: 'lowerBound', tail: 1n });
 });
 
-test('without the sequencer the tail is a lower bound, or the start of the successor that ends the loglet', async () => {
+test('without the sequencer, checkTail returns a lower bound, or ends the loglet and returns the boundary if `finish` is set', async () => {
   const cluster = await TestCluster.start();
   const log = cluster.client();
   await log.append(payloads('a', 'b'));

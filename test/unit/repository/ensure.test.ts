@@ -116,7 +116,7 @@ describe('ensureSnapshot', () => {
     await expect(snapshots.ensureSnapshot(second)).rejects.toMatchObject({ code: 'E_SNAPSHOT_GAP' });
   });
 
-  test('links past a gap', async () => {
+  test('links a snapshot to the last one before a gap', async () => {
     const [first, , third, fourth] = chainVersions(aChain(), 4) as [Chain, Chain, Chain, Chain];
     await snapshots.ensureSnapshot(first);
     await snapshots.ensureSnapshot(third, { fillGaps: true });

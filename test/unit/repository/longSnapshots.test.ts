@@ -74,7 +74,7 @@ describe.each(['missing', 'damaged'])('if an object is %s', (how) => {
   const harm = (repository: Repository, key: string) =>
     how === 'missing' ? repository.delete(key) : repository.put(key, GARBAGE);
 
-  test('one copy of a part costs no snapshot, is reported once, and is not used by the next version', async () => {
+  test('and it is one copy of a part, the snapshot stays readable, the copy is reported once, and the next version avoids it', async () => {
     const backups = setUp();
     const chain = await backups.write(START, 3);
     const [key = ''] = await backups.parts();
@@ -85,14 +85,14 @@ describe.each(['missing', 'damaged'])('if an object is %s', (how) => {
     expect(await backups.snapshots.read(next)).not.toHaveProperty('damagedCopies');
   });
 
-  test('one snapshot costs no other snapshot', async () => {
+  test('and it is a snapshot, later snapshots stay readable', async () => {
     const backups = setUp();
     const chain = await backups.write(START, 3);
     await harm(backups.repository, documentKey(CLUSTER, START));
     expect(await backups.readDigest(chain)).toBe(chainDigest(chain));
   });
 
-  test('both copies make the snapshot unusable, but stop neither the next version nor a fence', async () => {
+  test('along with its other copy, the snapshot is unusable, but the next version and a fence still succeed', async () => {
     const backups = setUp();
     const chain = await backups.write(START, 2);
     for (const key of await backups.parts()) await harm(backups.repository, key);

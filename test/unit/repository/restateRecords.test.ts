@@ -53,14 +53,14 @@ test('reads any range across chunks and batches', async () => {
   });
 });
 
-test('the summary agrees with a full read, and finds the history of a time', async () => {
+test('the summary agrees with a full read, and finds the history that covers a given time', async () => {
   const { archive } = await setUp();
   const { histories, problems } = await archive.summarize();
   expect({ histories, problems }).toEqual({ histories: [(await archive.open(1)).history], problems: [] });
   expect([36, 37].map((at) => findHistoryAt(histories, at)?.number)).toEqual([1, undefined]);
 });
 
-test('the last LSN at a time precedes the first later record, even if creation times do not ascend', async () => {
+test('findLastLsn stops before the first record created after the given time, even if creation times are out of order', async () => {
   const { archive, writer } = await setUp();
   const early = { ...sampleRecord(0, 37n), createdAt: 5n };
   await writer.append([encodeRun(0, [sampleRecord(0, 36n), early])], {
@@ -113,7 +113,7 @@ test('a history ends before a missing batch, and a writer resumes there', async 
   expect(await readAll(reader, 1)).toEqual(sampleRecords(1, 1n, 40n));
 });
 
-test('a damaged checkpoint is reported and costs no record', async () => {
+test('a damaged checkpoint is reported, and all records stay readable', async () => {
   const { repository, archive } = await setUp();
   const key = (await keysWith(repository, '/checkpoints/')).at(-1);
   await damage(repository, key);
@@ -122,7 +122,7 @@ test('a damaged checkpoint is reported and costs no record', async () => {
   expect(await readAll(reader, 0)).toEqual(sampleRecords(0, 1n, 36n));
 });
 
-test('two writers keep one history whole, and do not store chunks twice', async () => {
+test('two writers of one history leave no gap, and do not store chunks twice', async () => {
   const { repository, archive, writer } = await setUp();
   const other = (await archive.resume(1, 'b')) as HistoryWriter;
   for (let next = 40n; next < 100n; next += 10n) {

@@ -151,7 +151,7 @@ test('a prune that is interrupted at any deletion leaves the retained range inta
   }
 });
 
-test('verification shortens the restorable range to what needs no missing or damaged object', async () => {
+test('verification excludes from the restorable range the times that need a missing or damaged object', async () => {
   const setup = await Setup.filled();
   await setup.repository.delete((await keysWith(setup.repository, '/logs/1/'))[3] ?? '');
   await setup.repository.put(setup.bases.chunkKey(sha256('snapshot at 45')), Buffer.from('other'));

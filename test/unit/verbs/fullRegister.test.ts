@@ -20,7 +20,7 @@ async function setUp() {
   });
   await cluster.client().append(payloads('a', 'b'));
   const chain = (await cluster.metaStore.get(LOG)) as Chain;
-  /** Returns a view of the MetaStore in which the chain takes this share of the limit. */
+  /** Returns a view of the MetaStore with a size limit such that the chain uses the fraction `share` of it. */
   const filledTo = (share: number): MetaStore => {
     const bytes = Math.round(encodeRegister(LOG, chain, 0).length / share);
     const description = { ...cluster.metaStore.description, registerLimit: { of: 'etcd', bytes } as const };
@@ -39,7 +39,7 @@ function operationsOf(store: MetaStore): Omit<MetaStore, 'description'> {
   return { get, list, marks, compareAndSet, proveWritable, history, health, close };
 }
 
-test('assess warns from half of the limit on, and reports a full register as critical', async () => {
+test('assess warns once a register uses half of the size limit, and reports a full register as critical', async () => {
   const { cluster, filledTo } = await setUp();
   const severities = async (share: number) => {
     const { findings } = await assess(operationsOn(cluster, { metaStore: filledTo(share) }));
@@ -61,7 +61,7 @@ test('neither a plan nor a client seals a log whose register is full', async () 
   expect(await texts(cluster.client())).toEqual(['a', 'b']);
 });
 
-test('another change may not use up the room for the next segment', async () => {
+test('rejects a change to the chain that would leave no room for the next segment', async () => {
   const { cluster, chain, filledTo } = await setUp();
   const dismissed = Array.from({ length: 30 }, () => lastSegment(chain).logletId);
   const change = { effect: '', next: (held: Chain): Chain => ({ ...held, dismissed }) };

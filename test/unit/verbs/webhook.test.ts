@@ -14,8 +14,8 @@ afterEach(() => {
 });
 
 /**
- * Starts a real HTTP receiver that replies through `answer`, and opens a webhook to it. Retry delays pass immediately.
- * The final wait at shutdown does so only if `isLate` is true.
+ * Starts a real HTTP receiver that replies through `answer`, and opens a webhook to it. Retry delays elapse
+ * immediately. The final wait at shutdown elapses immediately only if `isLate` is true.
  */
 async function receiver(answer: (response: ServerResponse, count: number) => void, isLate = false) {
   const [told, said, ends]: [{ code: string }[], string[], (() => Promise<void>)[]] = [[], [], []];

@@ -74,7 +74,7 @@ describe('WRONG_REPOSITORY for a log that requires snapshots', () => {
     ]);
   });
 
-  test('is reported for an unreachable repository only once the log accepts no appends', () => {
+  test('is reported for an unreachable repository only after the log stops accepting appends', () => {
     const world = healthyWorld({ snapshots: REQUIRED });
     expect(said(world, { rejected: [SILENT] })).toEqual([]);
     world.seal('A');

@@ -94,7 +94,7 @@ describe('the command of a cause', () => {
     expect(groupByCause(findings)).toMatchObject([{ next }]);
   });
 
-  test('shares a verb only if the command targets the log of its finding', () => {
+  test('can be merged by verb only if it targets the log of its own finding', () => {
     const next = nextCommand('seal', 'undefined');
     expect(verbFor({ next, logId: 'undefined' })).toBe('seal');
     expect(verbFor({ next, logId: 'orders' })).toBeUndefined();

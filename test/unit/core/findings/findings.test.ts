@@ -25,7 +25,7 @@ test('sorts findings by severity, then in catalogue order', () => {
   expect([...ordered].reverse().sort(worstFirst)).toEqual(ordered);
 });
 
-describe('work on the data of a log', () => {
+describe('an operation on the data of a log', () => {
   const about = (code: FindingCode, log = LOG): Finding => ({
     code,
     logId: log,

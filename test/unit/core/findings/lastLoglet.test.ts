@@ -52,7 +52,7 @@ test.each([
   ]);
 });
 
-test('reports LOG_NOT_ACTIVATED only if the unreachable servers could not complete an activated quorum', () => {
+test('reports LOG_NOT_ACTIVATED only if no commit quorum can be activated, even counting the unreachable servers', () => {
   const world = healthyWorld({ durability: MAJORITY });
   delete world.state('s1', 'A').activatedAt;
   world.silence('s3');
@@ -76,7 +76,7 @@ describe('the sequencer of a loglet that is open on a commit quorum', () => {
     ]);
   });
 
-  test('needs replacing if it refuses this loglet, even though its process is alive', () => {
+  test('must be replaced if it refuses appends to the loglet, even though its process is alive', () => {
     const taking = (refused: string) =>
       withRefused(deriveState(look(healthyWorld())), new Set([logletId(refused)])).logs.map(
         ({ last }) => last?.taking,
@@ -90,7 +90,7 @@ describe('a loglet that one loss would make unsealable', () => {
   const margin = (world: World) =>
     foundAs('LOGLET_ONE_LOSS_FROM_UNSEALABLE', world).map((one) => [severityOf(one), one.message]);
 
-  test('is reported as info if the policy itself allows no more', () => {
+  test('is reported as info if the durability policy itself tolerates no loss', () => {
     expect(margin(healthyWorld({ on: ['s1'] }))).toEqual([
       [
         'info',
@@ -152,7 +152,7 @@ describe('a loglet that cannot be sealed', () => {
   });
 });
 
-test('derives no state for a last loglet that only a close record names, because its policy is unknown', () => {
+test('derives no state for a last loglet that is known only from a close record, because its policy is unknown', () => {
   const world = healthyWorld({ size: 6 });
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
   world.silence('s4', 's5', 's6');

@@ -103,7 +103,7 @@ describe('registers that cannot be read', () => {
     { kind: 'file', isBackedUp: false, playbook: 'metastore-lost' },
     { kind: 'etcd', isBackedUp: true, playbook: undefined },
   ])(
-    'in an unreachable $kind store (backup: $isBackedUp) get the matching playbook, if any',
+    'lead to the matching playbook, if any, when the $kind store is unreachable (backup: $isBackedUp)',
     ({ kind, isBackedUp, playbook }) => {
       expect(unreachable(twoLogs(isBackedUp), { kind }).map((one) => one.playbook)).toEqual([playbook]);
     },
@@ -116,7 +116,7 @@ describe('registers that cannot be read', () => {
     );
   });
 
-  test('in a reachable MetaStore get the backup playbook only if a backup exists', () => {
+  test('lead to the backup playbook only if a backup exists, when the MetaStore is reachable', () => {
     const unreadable = new Map([[LOG, 'not JSON']]);
     const playbooks = (world: World) =>
       foundAs('REGISTER_UNREADABLE', world, { unreadable }).map((one) => one.playbook);
@@ -182,7 +182,7 @@ test('reports only METASTORE_LOST for a trimmed log that still has its loglets',
 describe('METASTORE_STALE', () => {
   const stale = (world: World) => saidAs('METASTORE_STALE', world);
 
-  test('names a later loglet that stores have marked, in preference to a chain that lists it', () => {
+  test('cites a later loglet that stores have marked as installed, rather than a snapshot that lists it', () => {
     const world = healthyWorld();
     const before = world.chain;
     world.reconfigure('B');

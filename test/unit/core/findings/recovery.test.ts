@@ -70,7 +70,7 @@ describe('a loglet that a recovery left out', () => {
     expect(returned && severityOf(returned)).toBe('warning');
   });
 
-  test('is not reported as abandoned if the repository shows that a later recovery superseded that one', () => {
+  test('is not reported as abandoned if the repository shows that the recovery was itself superseded', () => {
     const world = leftOut();
     world.repository = { ...FENCEABLE, greatestClaim: generation(3) };
     expect(finding(world)).toBeUndefined();

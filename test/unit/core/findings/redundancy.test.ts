@@ -54,7 +54,7 @@ function copyTo(world: World, id: string, difference: Partial<State> = {}): Node
   return { serverId: serverId(id), storeId: storeId(server.storeId), location: server.location };
 }
 
-describe('a segment', () => {
+describe('the repair of a segment', () => {
   const loglets = (world: World) => planned(world).map(({ loglet }) => loglet);
 
   test('is planned once a later segment is active on a commit quorum', () => {
@@ -93,7 +93,7 @@ describe('a segment', () => {
   test.each([
     [4n, [span(4n, 10n), span(10n, 10n), span(10n, 20n)]],
     [10n, [span(10n, 10n), span(10n, 20n)]],
-  ])('is planned from trim point %s onward, even if it is empty', (trimPoint, spans) => {
+  ])('is planned from trim point %s onward, even if the segment is empty', (trimPoint, spans) => {
     const world = moved();
     world.reconfigure('C');
     world.acknowledge('C', 20n);
@@ -128,7 +128,7 @@ describe('a copy is completed', () => {
     expect(planned(world)[0]?.completions).toEqual(completions.map((one) => ({ on: 's1', ...one })));
   });
 
-  test('from below the trim point if it is a nodeset member, which cannot start over', () => {
+  test('from below the trim point if it is on a nodeset member, because a member cannot restart its copy', () => {
     const world = moved();
     world.state('s1', 'A').localTail = 3n;
     world.register = { ...world.chain, trimPoint: 4n };
@@ -179,7 +179,7 @@ describe('a new copy', () => {
     expect(planned(world, ['s4'])[1]).toMatchObject({ loglet: 'B', newCopies: [] });
   });
 
-  test('is made until the segment has as many copies as its own nodeset has members', () => {
+  test('is added until the segment has one copy for each member of its nodeset', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s3', 's4'] });
     world.acknowledge('B', 20n);
@@ -225,15 +225,15 @@ describe('a new copy', () => {
   });
 });
 
-describe('the planned chain lists', () => {
-  test('complete later copies together with new ones, sorted by server', () => {
+describe('the planned chain', () => {
+  test('lists complete later copies together with new ones, sorted by server', () => {
     const world = moved();
     copyTo(world, 's5');
     retire(world, 's1', 's2', 's3');
     expect(planned(world)).toMatchObject([{ newCopies: ['s4', 's6'], laterCopies: ['s4', 's5', 's6'] }]);
   });
 
-  test('an unreachable later copy, which is not replaced', () => {
+  test('still lists an unreachable later copy, which is not replaced', () => {
     const world = moved();
     amend(world, { copies: [copyTo(world, 's5')] });
     retire(world, 's3');
@@ -241,7 +241,7 @@ describe('the planned chain lists', () => {
     expect(planned(world)).toMatchObject([{ newCopies: [], laterCopies: ['s5'], short: 1 }]);
   });
 
-  test('a later copy that cannot be completed only if the chain already listed it', () => {
+  test('lists a later copy that cannot be completed only if the copy was already listed', () => {
     const world = moved();
     for (const id of ['s1', 's2', 's3']) world.state(id, 'A').corrupt = [span(2n, 3n)];
     copyTo(world, 's4');

@@ -70,7 +70,7 @@ describe('damaged entries of a segment that ends at 10', () => {
     expect(said([10n])).toBeUndefined();
   });
 
-  test('are reported with the number that no other server has', () => {
+  test('are reported with a count of the entries that no other server has', () => {
     expect(said([2n, 4n])).toContain('They are not served, and reads use the other copies.');
     expect(said([2n, 4n], [4n])).toContain('No other reachable server has 1 of them.');
     expect(said([2n, 4n], [2n, 4n])).toContain('No other reachable server has them.');
@@ -89,7 +89,7 @@ describe('positions that only unreachable servers held', () => {
     return world;
   }
 
-  test('are unreadable, not lost, while one of the servers is in service, and only that server is named', () => {
+  test('are reported as unreadable, not lost, while one server is in service, and the finding names only that server', () => {
     const gap = found(held(['s1', 's3'])).find((one) => one.code === 'SEGMENT_UNREADABLE');
     expect(gap?.serverIds).toEqual(['s2']);
     expect(wrong(held(['s1', 's3']))).not.toContain('SEGMENT_LOST');

@@ -45,7 +45,7 @@ describe('servers', () => {
     expect(wrong(world)).toContain('SERVER_UNREACHABLE');
   });
 
-  test('are stale if the register has a later generation, even if no server has it', () => {
+  test('are stale if the register has a later generation, even if no server has reached that generation', () => {
     const world = healthyWorld();
     world.recover(2);
     expect(saidAs('SERVER_STALE', world)).toEqual(
@@ -88,7 +88,7 @@ describe('an unreachable server', () => {
     expect(saidAs('SERVER_UNREACHABLE', world)).toEqual([`${id} does not answer (does not answer). ${said}`]);
   });
 
-  test('is not said to serve a last loglet that only a close record names', () => {
+  test('is not reported as serving a last loglet that is known only from a close record', () => {
     const world = healthyWorld({ size: 4 });
     world.reconfigure('B', { on: ['s4'] });
     world.register = undefined;

@@ -139,7 +139,7 @@ describe('the current loss', () => {
     [13n, [{ from: 13n, to: 14n }]],
     [14n, []],
   ])(
-    'counts no position as of unknown outcome below the known acknowledged tail: %s',
+    'reports an unknown outcome only for positions at or above the known acknowledged tail: %s',
     (known, unknownOutcomeResolved) => {
       const world = healthyWorld();
       world.store('A', 14n);

@@ -81,7 +81,7 @@ describe('segments with missing entries', () => {
     expect(world.rebuild().loss.lost).toEqual([{ from: 0n, to: 10n }]);
   });
 
-  test('no server is expected to return with a middle segment whose disks were replaced', () => {
+  test('a middle segment whose disks were replaced lists no server that could bring it back', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.acknowledge('B', 25n);
@@ -218,7 +218,7 @@ describe('two installed siblings', () => {
     expect(ids(otherSides)).toEqual(['B']);
   });
 
-  test('are resolved by a later generation that appears beyond the reach of a lineage', () => {
+  test("are resolved by a later generation that begins more than a lineage's length after them", () => {
     const world = twoPlanes(1);
     for (let number = 1; number <= LIMITS.lineageLength; number += 1) world.reconfigure(`C${number}`);
     world.recover(2);
@@ -261,7 +261,7 @@ describe('two installed siblings', () => {
 });
 
 describe('a recovery that decided where the chain ends', () => {
-  test('overrules older loglets after that point, because its own successor may be unreachable', () => {
+  test('overrules older loglets after that point, because the successor that it installed may be unreachable', () => {
     const world = healthyWorld({ size: 6, nextRules: [rule(2)] });
     const before = world.chain;
     world.reconfigure('B', { on: ['s1', 's2', 's3'] });
@@ -313,7 +313,7 @@ describe('a recovery that decided where the chain ends', () => {
     return world;
   }
 
-  test('is detected from the generation of the servers alone, so a successor that it installed may exist', () => {
+  test('is detected from the generation of the servers alone, and leaves the chain unproven because a successor may exist', () => {
     const rebuilt = leftOut().rebuild();
     expect(rebuilt.verdict).toBe('unproven');
     expect(rebuilt.problems).toMatchObject([{ kind: 'successor may exist', wouldSettle: [['s5']] }]);
@@ -328,7 +328,7 @@ describe('a recovery that decided where the chain ends', () => {
     expect(verdictWhen(1)).toBe('proven');
   });
 
-  test('does not overrule a close record that names its own successor', () => {
+  test('does not overrule a close record that names the successor that the recovery installed', () => {
     const world = healthyWorld({ size: 6 });
     world.recover(2);
     world.snapshot();

@@ -117,7 +117,7 @@ describe('a sealed last loglet', () => {
     expect(loss.safe).toEqual([{ from: 0n, to: 14n }]);
   });
 
-  test('that lacks a seal quorum is unproven, and the servers that would settle it are listed', () => {
+  test('is unproven without a seal quorum, and the problem lists the servers that would complete one', () => {
     const world = healthyWorld({ durability: majority });
     world.silence('s1', 's2');
     const rebuilt = world.rebuild();
@@ -130,7 +130,7 @@ describe('a sealed last loglet', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 10n }]);
   });
 
-  test('that lacks a seal quorum continues from the highest tail if the operator accepts the loss', () => {
+  test('continues from the highest tail if it lacks a seal quorum and the operator accepts the loss', () => {
     const world = healthyWorld({ durability: majority });
     world.silence('s1', 's2');
     const { chain, verdict } = world.rebuild({ acceptLoss: new Set([LOG]) });
@@ -247,7 +247,7 @@ describe('close records', () => {
     expect(rebuilt.chain).toBeUndefined();
   });
 
-  test('that name a missing successor let the log continue at its start if the loss is accepted', () => {
+  test('that name a missing successor let the log continue where that successor began, if the loss is accepted', () => {
     const world = healthyWorld({ size: 6 });
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });
     world.silence('s4', 's5', 's6');
@@ -269,7 +269,7 @@ describe('close records', () => {
     ]);
   });
 
-  test('reveal a fork if the successor that only they name has a marked sibling of the same generation', () => {
+  test('reveal a fork if they name a missing successor that has a marked sibling of the same generation', () => {
     const world = healthyWorld({ size: 7 });
     const before = world.chain;
     world.reconfigure('B', { on: ['s4', 's5', 's6'] });

@@ -123,7 +123,7 @@ test('the rebuilt chain records a loss that was accepted after the last reconfig
   expect(world.rebuild().chain?.segments).toMatchObject([{ loss: { from: 4n } }]);
 });
 
-test('one close record with an accepted loss resolves the contradiction with copies that have more entries', () => {
+test('copies with extra entries are no longer a contradiction once one close record shows an accepted loss', () => {
   const world = healthyWorld();
   world.acceptLoss(4n);
   world.seal('A');

@@ -11,7 +11,7 @@ import { healthyWorld, ids, type World } from '../../../support/evidence.ts';
 describe('the holdings of a loglet', () => {
   const held = (world: World) => listHoldings(world.rebuild().branching.path);
 
-  test('count as acknowledged as far as a commit quorum stored them, even if no store knows it', () => {
+  test('count entries on a commit quorum as acknowledged, even if no store knows that they are committed', () => {
     const world = healthyWorld();
     world.store('A', 12n);
     world.store('A', 14n, ['s1']);

@@ -31,7 +31,7 @@ describe('whether the non-witnesses could host a successor', () => {
     expect(nonWitnesses(world)).toEqual(['s5: silent']);
   });
 
-  test('the chain is unproven if two servers are unreachable, and either one would settle it', () => {
+  test('the chain is unproven if two servers are unreachable, and the return of either would resolve it', () => {
     const world = sealed();
     world.silence('s4', 's5');
     const rebuilt = world.rebuild();
@@ -56,7 +56,7 @@ describe('whether the non-witnesses could host a successor', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('the smallest successor that any rule allows counts, not the current nodeset size', () => {
+  test('the check uses the smallest nodeset that any rule allows, not the current nodeset size', () => {
     const world = sealed([rule(3), rule(1, majority)]);
     world.silence('s5');
     expect(world.rebuild().verdict).toBe('unproven');
@@ -107,7 +107,7 @@ describe('whether the non-witnesses could host a successor', () => {
     expect(nonWitnesses(world)).toEqual(['s5: silent']);
   });
 
-  test('membership of a nodeset proves the age of a store, even if no descriptor lists it in stores', () => {
+  test('membership of a nodeset proves the age of a store, even if no descriptor lists it in `stores`', () => {
     const world = sealed();
     for (const id of ['s1', 's2', 's3']) world.forge(id, 'A', { stores: [] });
     expect(nonWitnesses(world)).toEqual(['s4: store of unknown age', 's5: store of unknown age']);
@@ -160,7 +160,7 @@ describe('retired stores', () => {
     expect(nonWitnesses(world)).toContain('s5: silent');
   });
 
-  test('the nodeset of another log can show that a server which left before this log existed is retired', () => {
+  test('an unreachable server is ruled out as a host when the nodeset of another log links it to a retired store', () => {
     const world = healthyWorld({ retired: ['s9-disk'] });
     world.seal('A');
     world.add('s9', 'eu/z9');
@@ -229,7 +229,7 @@ describe('a loglet that was provisioned but has no mark', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('was never installed if a store of its nodeset answers without it', () => {
+  test('was never installed if a store of its nodeset answers and does not have it', () => {
     const world = sealed();
     const few = { kind: 'count', copies: 1 } as const;
     world.successor('B', { on: ['s3', 's4', 's5'], durability: few, nextRules: [rule(1)] });
@@ -261,7 +261,7 @@ describe('a loglet that was provisioned but has no mark', () => {
     expect(world.rebuild().verdict).toBe('proven');
   });
 
-  test('is an orphan if a chain of its version or later still ends with its predecessor', () => {
+  test('is an orphan if a chain with the same or a later version still ends with its predecessor', () => {
     const world = sealed();
     world.successor('orphan', { on: ['s4', 's5'], durability: { kind: 'count', copies: 1 } });
     world.snapshot('cache', { ...world.chain, version: world.chain.version + 1, trimPoint: 3n });

@@ -112,7 +112,7 @@ describe('later copies', () => {
     expect(rebuiltB(world)?.copies).toEqual(members(world, 's4'));
   });
 
-  test('that a chain lists are kept while the server is unreachable, and dropped if it answers without them', () => {
+  test('stay listed while their server is unreachable, and are dropped if the server answers without them', () => {
     const world = ended();
     snapshotWith(world, { copies: members(world, 's4', 's6') });
     copyB(world, 's5');
@@ -164,7 +164,7 @@ describe('missing positions', () => {
     ]);
   });
 
-  test('in several segments leave exactly the other positions safe', () => {
+  test('are the only positions that are not safe, even when spread over several segments', () => {
     const world = ended();
     for (const id of ['s1', 's2', 's3']) {
       world.state(id, 'A').corrupt = [spanAt(3n), spanAt(6n)];
@@ -210,7 +210,7 @@ describe('the number of copies wanted is the nodeset size, capped at the servers
     expect(wanted(world)).toBe(2);
   });
 
-  test('an unreachable server that has since had a new store counts', () => {
+  test('an unreachable server counts if it received a new store after the old one was retired', () => {
     const world = shrunk();
     world.replaceDisk('s3');
     world.reconfigure('C');

@@ -6,7 +6,7 @@ import { generation, healthyWorld, ids, type World } from '../../../support/evid
 const parent = { lastIn: { generation: generation(4), version: 2004 }, generationFrom: 2002 } as LogletInfo;
 const child = { chainVersion: 1008 } as LogletInfo;
 
-test('a register of a later recovery that ends with the parent overrules a child of an earlier generation', () => {
+test('a register from a later recovery overrules a child of an earlier generation if it ends with the parent', () => {
   expect(isOverruled(child, generation(3), { parent, latest: generation(4) })).toBe(true);
   expect(isOverruled(child, undefined, { parent, latest: generation(4) })).toBe(true);
   expect(isOverruled(child, generation(5), { parent, latest: generation(5) })).toBe(false);
@@ -20,7 +20,7 @@ test('a register does not overrule a loglet of its own generation', () => {
   expect(isOverruled(child, generation(4), { parent, latest: generation(4) })).toBe(false);
 });
 
-test('a recovery overrules a loglet of unknown generation only if its version predates the recovery', () => {
+test("a recovery overrules a loglet of unknown generation only if the loglet's version predates the recovery", () => {
   const overruled = (chainVersion: number) =>
     isOverruled({ ...child, chainVersion }, undefined, { parent, latest: generation(4) });
   expect([2001, 2002].map(overruled)).toEqual([true, false]);

@@ -121,7 +121,7 @@ describe('a trim point that only a snapshot records', () => {
     expect(rebuilt.verdict).toBe('unproven');
   });
 
-  test('is reported with its source if stores confirm it only up to the tail, and the log continues from it', () => {
+  test('is reported with its source if stores confirm a trim only up to the tail, and the log continues at the trim point', () => {
     const world = claimed(40n);
     world.trim(30n);
     world.seal('C');

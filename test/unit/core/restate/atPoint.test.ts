@@ -135,7 +135,7 @@ test('every f-majority of the copies lets a reader reach the end of a segment', 
   );
 });
 
-test('the restored registers continue the chains, raise the epochs, lift the schema and copy the rules', () => {
+test('the restored registers continue the chains, raise the epochs and the schema version, and copy the rules', () => {
   const point = found('backup', 'the point', { chains: chains.logs });
   const rules = { version: 2, bytes: Buffer.from('rules') };
   const sets = [{ ...point, registers: new Map([...point.registers, [RULES, rules]]) }];

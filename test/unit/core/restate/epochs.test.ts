@@ -80,7 +80,7 @@ describe('repeated disasters', () => {
     }
   });
 
-  test('raises the version above one that an earlier recovery set ahead of the clock, as the replica set shows', () => {
+  test('raises the version further if the replica set shows that an earlier recovery set it ahead of the clock', () => {
     const guessed = guessedVersion(1_797_501_000);
     const ahead = guessed + 900;
     const observed = { partitionId: 0, leaderEpoch: 9n, currentVersion: ahead, currentReplicaSet: [1, 2] };
@@ -105,7 +105,7 @@ describe('repeated disasters', () => {
     }
   });
 
-  test('keeps a register that a recovery without a clock wrote into an emptied store', () => {
+  test('keeps a register in an emptied store if it was written by a recovery that had no clock', () => {
     const stored = register(BigInt(FIRST_GUESS), FIRST_GUESS);
     expect(rebuilt({ stored, isBegunAnew: true })).toEqual({ from: 'kept', epoch: stored });
   });

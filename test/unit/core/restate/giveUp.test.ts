@@ -172,7 +172,7 @@ describe('where a log is cut', () => {
     expect(goneOn([held(0, 'sealed 13/13', [1n, 13n])]).last).toMatchObject({ base: 11n });
   });
 
-  test('does not mistake those extra records for the next segment when the partition is behind', () => {
+  test('does not mistake records beyond the end of a segment for the next segment when the partition is behind', () => {
     const { last } = goneOn([held(0, 'sealed 13/13', [1n, 13n])], { replicas: [applied(9n)] });
     expect(last).toMatchObject({ base: 11n });
   });

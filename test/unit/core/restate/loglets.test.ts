@@ -39,7 +39,7 @@ test('finds logs across three blank logs, and stops after four', () => {
   ]);
 });
 
-test('queries a log that a register names from its first known loglet to beyond its last, even if all are blank', () => {
+test('queries a log listed in a register from its first known loglet to beyond its last, even if all are blank', () => {
   expect(walk({ known: ['9_22', '9_30', '9_20'] })).toEqual([
     ...blankLogs(0, 1, 2, 3),
     ...segments(9, 20, 34),

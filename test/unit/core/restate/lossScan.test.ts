@@ -27,7 +27,7 @@ function begin(cuts = [CUT]) {
 const fillers = (survey: LossScan) => survey.result().get(0)?.fillers;
 
 describe('the number of fillers', () => {
-  test('takes the sender past the highest number that any receiver keeps', () => {
+  test('advances the sender past the highest sequence number that any receiver keeps', () => {
     const survey = begin();
     survey.add(1, record(7, from(0, 500)));
     // A new leader sends messages again, so the newest record need not have the highest number.
@@ -43,7 +43,7 @@ describe('the number of fillers', () => {
     expect(fillers(survey)).toBe(0n);
   });
 
-  test('ignores messages that their receiver gives up too', () => {
+  test('ignores messages that are also cut from the log of their receiver', () => {
     const survey = begin([CUT, { logId: 1, end: 8n, lostRecords: 1n }]);
     survey.add(1, record(8, from(0, 899)));
     survey.add(1, record(7, from(0, 200)));
@@ -66,7 +66,7 @@ describe('the number of fillers', () => {
     expect(fillers(survey)).toBe(10n);
   });
 
-  test('does not start from zero for a long-lived partition whose own number cannot be read', () => {
+  test('is not counted from zero for a long-lived partition whose own sequence number cannot be read', () => {
     const survey = new LossScan(PARTITIONS, [CUT]);
     survey.add(1, record(7, from(0, 3_000_000_000)));
     expect(fillers(survey)).toBe(1_050n);

@@ -23,7 +23,7 @@ function cut(...logs: readonly (readonly string[])[]) {
   return { kept, fillers: [...wanted].map(([logId, end]) => Number(ledger.countFillers(logId, end))) };
 }
 
-test('a cut is proven when every received message was dropped by its sender, and the reverse', () => {
+test('a cut is proven when the messages received are exactly those that their senders dropped', () => {
   expect(cut(['other', 'drop 1'], ['from 0 0', 'from 0 1', 'from 0 0'])).toEqual({
     kept: [2, 3],
     fillers: [0, 0],

@@ -57,7 +57,7 @@ describe('evidence from another cluster', () => {
     ]);
   });
 
-  test('is described as provisioned again only if it comes from the store', () => {
+  test('is described as a newly provisioned cluster only if it comes from the store', () => {
     const sets = [found('backup', 'backup B'), found('store', 'the store')];
     const { problems } = identify(evidence({ configured, sets, markers: [] }));
     expect(problems.map(({ message }) => message.includes('newly provisioned'))).toEqual([false, true]);

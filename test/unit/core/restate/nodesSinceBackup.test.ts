@@ -24,7 +24,7 @@ const SINCE = new Map([
 ]);
 const silent = { address: 'http://n3/', name: 'n3' };
 
-test('keeps the records that a node acknowledged if it joined after the backup', () => {
+test('keeps the records acknowledged by a node that joined after the backup', () => {
   const set = rebuilt({
     sets: [backup],
     stored: SINCE,
@@ -45,7 +45,7 @@ test('adds a node that joined later to the written configuration, with the id fr
   ]);
 });
 
-test('asks for the unknown id of a node that holds records, and ignores such a node if it holds none', () => {
+test('asks for the id of an unidentified node only if the node holds records', () => {
   const observed = [waiting(1), waiting(2), silent, waiting(4, false)];
   const set = rebuilt({ sets: [backup], stored: SINCE, observed });
   expect(set.verdict).toBe('contradiction');
@@ -82,7 +82,7 @@ test('the plan names an unreachable node that joined later only if the operator 
   expect(plan({ ...fourth, givenId: 4 })).toEqual(['proven', 'the backup, with n4, which joined later']);
 });
 
-test('counts a stopped node by its directory, since it and an unreachable node may hold a later loglet', () => {
+test('counts a stopped node known only from its directory, because it and an unreachable node may hold a later loglet', () => {
   const { ident: _, ...stopped } = waiting(4);
   const stored = everywhere({ 0: ['sealed 11/11'] }, [1, 2]);
   const set = rebuilt({ sets: [backup], stored, observed: [waiting(1), waiting(2), silent, stopped] });

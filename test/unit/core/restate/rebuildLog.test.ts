@@ -55,7 +55,7 @@ describe('a chain that is followed by newer loglets', () => {
     expect(rebuiltFrom([FIRST], ['sealed 11/11', 'open 5/5']).bounds).toEqual(['0@1..11', '1@11..']);
   });
 
-  test('continues at its seal, even if a losing seal gave the log-servers a different tail', () => {
+  test('continues at its seal marker, even if a competing seal left a different tail on the log-servers', () => {
     const log = rebuiltFrom([FIRST, seal(0, 11n)], ['sealed 13/13', 'open 5/5']);
     expect(log).toMatchObject({ bounds: ['0@1..11', '1@11..'], verdict: 'proven' });
   });
@@ -110,7 +110,7 @@ describe('the end of a log', () => {
     expect(rebuiltFrom([FIRST], [told], answering)).toMatchObject({ last, verdict });
   });
 
-  test('has an unbounded range at risk while a write quorum is unreachable, and either node would settle it', () => {
+  test('has an unbounded range at risk while a write quorum is unreachable, and lists the nodes to bring back', () => {
     const log = rebuiltFrom([FIRST], ['sealed 9/7'], [1]);
     expect(log.atRisk).toEqual({ from: 7n });
     expect(log.problems).toMatchObject([

@@ -42,7 +42,7 @@ describe('the leadership register of a partition', () => {
     });
   });
 
-  test('gets a higher epoch when nodes disagree with the store about the leader, but only after a recovery has waited for them', () => {
+  test('gets a higher epoch when nodes disagree with the store about the leader, but only after a verification has timed out', () => {
     const from = (leading: Partial<ReplicaStatus>, unverified: number[]) =>
       leadership({ sets: [store], partitions, replicas: [replica(2, leading)], unverified })?.content.kind;
     for (const node of [

@@ -83,17 +83,17 @@ describe('an older copy does not overwrite the caches of live nodes', () => {
   });
 });
 
-describe('a stale chain is completed before its version is raised', () => {
+describe('completing a stale chain before its version is raised', () => {
   const stored = everywhere({ 0: ['sealed 11/11', 'sealed 6/6', 'open 4/3'] });
 
-  test('with the later segments that the log-servers hold', () => {
+  test('adds the later segments that the log-servers hold', () => {
     const set = rebuilt({ sets: [found('backup', 'backup B')], stored });
     expect(set.logs[0]).toMatchObject({ completed: 2, last: 'active' });
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
     expect(set.register(CHAINS)?.from).toContain('completed from the log-servers');
   });
 
-  test('even when all nodes have already accepted it at a high version', () => {
+  test('happens even when all nodes have already accepted the chain at a high version', () => {
     const observed = [1, 2, 3].map((id) => live(id, { ...CACHED, [CHAINS]: 6000, [NODES]: 6000 }));
     const sets = ['store', 'cache'].map((source) =>
       found(source as 'store' | 'cache', `the ${source}`, { version: 6000 }),
@@ -171,7 +171,7 @@ describe('a rebuild from the log-servers alone', () => {
     expect(rebuilt({ stored, stated }).logs[0]?.segments[1]?.segment.base).toBe(735n);
   });
 
-  test('is unproven when no server learned the final tail, because the loser of two concurrent seals may have repaired more', () => {
+  test('is unproven when no server learned the final tail, because a competing seal may have repaired records beyond it', () => {
     const stored = everywhere({ 0: ['sealed 1239/1237', 'open 5/5'] });
     const set = rebuilt({ stored, stated });
     expect(set.verdict).toBe('unproven');
@@ -184,7 +184,7 @@ describe('a rebuild from the log-servers alone', () => {
     expect(rebuilt({ stored: told, ...known }).verdict).toBe('proven');
   });
 
-  test('keeps records that only one survivor holds, because it and the lost node may have acknowledged them', () => {
+  test('keeps records that only one survivor holds, because the survivor and the lost node may have acknowledged them', () => {
     const alone = [
       { ...copy(0, 0, 'sealed 364/1'), records: [{ from: 1n, to: 364n }] },
       copy(0, 1, 'open 5/5'),
@@ -199,7 +199,7 @@ describe('a rebuild from the log-servers alone', () => {
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(364n);
   });
 
-  test('leaves out records after one that no server holds, because they cannot have been acknowledged', () => {
+  test('leaves out the records that follow a record missing from all servers, because they cannot have been acknowledged', () => {
     const gap = [
       { from: 1n, to: 190n },
       { from: 191n, to: 200n },

@@ -103,7 +103,7 @@ describe('an inspection', () => {
     expect(contentOf(inspection, NODES)?.kind).toBe('copy');
   });
 
-  test('that finds a state past the hole moves the end of the log beyond that state', () => {
+  test('moves the end of the log beyond a partition state that it finds past the hole', () => {
     const { planned } = recover({
       sets: [storeWith(hold(OPEN))],
       replicas: [replica(12n, 1, 'catching_up')],
@@ -126,7 +126,7 @@ describe('an inspection', () => {
   });
 });
 
-test('a survivor whose state is before the hole does not get the partition', () => {
+test('does not assign the partition to a survivor that has not applied the log past the hole', () => {
   const { planned } = recover({
     observed: [live(1, CACHED), live(4, CACHED)],
     sets: [storeWith(OPEN, '1.8.1', [1, 2, 3, 4])],

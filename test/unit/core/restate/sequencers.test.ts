@@ -86,7 +86,7 @@ describe('the sequencer of a loglet', () => {
     expect(sequencersToCorrect(chains, ofFirst, all)).toEqual(new Map([[first, WRITER]]));
   });
 
-  test('stays as guessed when only one log-server reports another: that server holds every record, and the rest accept the guess', () => {
+  test('stays as guessed when only one log-server disagrees, because that server holds every record and the others accept the guess', () => {
     expect(sequencersToCorrect(chains, [says(1, last, WRITER), says(2, last)], all)).toEqual(new Map());
   });
 

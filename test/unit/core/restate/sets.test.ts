@@ -35,7 +35,7 @@ test.each([
   expect(made.version).toBeGreaterThan(ahead);
 });
 
-test('an empty store is filled with the epochs first, and last with the register that lets nodes join', () => {
+test('an empty store receives the epoch registers first and the nodes register last', () => {
   const order = ['pp_epoch_0', 'pp_epoch_1', RULES, SCHEMA, CHAINS, PARTITIONS, NODES];
   for (const keys of [order, order.toReversed(), order.toSorted()])
     expect(inFillOrder(new Map(keys.map((key) => [key, value]))).map(([key]) => key)).toEqual(order);

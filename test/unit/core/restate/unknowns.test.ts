@@ -31,7 +31,7 @@ test.each<[string, FoundSet[], object[]]>([
   );
 });
 
-test('the replica sets count as guessed when a single partition has no source for its own', () => {
+test('the replica sets count as guessed if even one partition has no known replica set', () => {
   const stored = everywhere({ 0: ['open 5/5'], 1: ['open 5/5'] });
   const partitions = [{ partitionId: 0, leaderEpoch: 9n, currentVersion: 5, currentReplicaSet: [2, 3] }];
   expect(rebuilt({ stored, partitions }).unknowns).toContainEqual(expect.objectContaining(HOLDERS));

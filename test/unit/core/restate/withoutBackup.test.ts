@@ -24,7 +24,7 @@ test('three partitions get the key ranges that Restate gives them', () => {
   ]);
 });
 
-test('a partition whose log was not found still counts when a later log or a data directory shows it', () => {
+test('counts a partition whose log was not found if a higher log id or a data directory implies that it exists', () => {
   const stored = everywhere({ 0: ['open 5/5'], 2: ['open 5/5'] });
   expect(partitionsIn(rebuilt({ stored })).map(({ id }) => id)).toEqual([0, 1, 2]);
   const observed = [1, 2, 3].map((id) => ({

@@ -107,7 +107,7 @@ test('a frozen node does not stop the archive', async () => {
   expect(await setup.archived(0)).toEqual(setup.logs.committed(0));
 });
 
-test('a trim behind the archive changes nothing, even after a restart', async () => {
+test('trimming records that are already archived does not affect the archive, even after a restart', async () => {
   const setup = await Setup.begun();
   const expected = setup.logs.committed(0);
   setup.logs.extend(0);
@@ -191,7 +191,7 @@ test.each([
   }
 });
 
-test('a follower that was paused joins the other one instead of reporting a gap or a second new history', async () => {
+test('a paused follower resumes in the history of the other follower, instead of reporting a gap or starting its own', async () => {
   const setup = await Setup.begun();
   const [logs, paused] = [setup.logs, setup.newArchiver()];
   await setup.catchUp(paused);

@@ -75,7 +75,7 @@ const RUNNERS = [
   ],
 ] as const;
 
-test.each(RUNNERS)('%s sets every partition store aside, once, and nothing else', async (_, open) => {
+test.each(RUNNERS)('%s sets aside only the partition stores, and a repeated call changes nothing', async (_, open) => {
   const names = ['log-store', 'db', 'db-0', 'db-11', 'db-0.EARLIER.old', 'db-snapshots'];
   await write(
     Object.fromEntries([
@@ -98,7 +98,7 @@ test.each(RUNNERS)('%s sets every partition store aside, once, and nothing else'
   expect(await readdir(join(dir, 'n1'))).toContain('db');
 });
 
-test.each(RUNNERS)('%s sets all data of a node aside, once', async (_, open) => {
+test.each(RUNNERS)('%s sets aside all data of a node, and a repeated call changes nothing', async (_, open) => {
   await write({
     'n2/.cluster-marker': '',
     'n2/log-store/file': '',

@@ -25,7 +25,7 @@ async function serve(status: number, text: string): Promise<string> {
   return server.address;
 }
 
-test('dials the configured address, with or without a trailing slash, and any other address as it is', async () => {
+test('maps an address as configured, ignoring a trailing slash, and leaves other addresses unmapped', async () => {
   const dialer = open({ dial: { [`${ADMIN}/`]: 'http://127.0.0.1:19070/' } });
   expect(await dialer.resolve(ADMIN)).toEqual({ dialled: 'http://127.0.0.1:19070' });
   expect(await dialer.resolve('http://n2.invalid:9070/')).toEqual({ dialled: 'http://n2.invalid:9070' });
@@ -57,7 +57,7 @@ test('sends a request to a unix socket', async () => {
 });
 
 test.each([502, 503, 200])(
-  'a proxy that answers %i by itself says nothing about a partition',
+  'the state of a partition is unknown when a proxy itself answers with status %i',
   async (status) => {
     const dialer = open({ dial: { [ADMIN]: await serve(status, 'no upstream') } });
     const admins = await checkAdmins(dialer, [ADMIN], 10_000);

@@ -23,7 +23,7 @@ async function findSigns(
   return signs.map(({ nodeId, sign }) => `N${nodeId} ${sign}`);
 }
 
-test('finds no sign of nodes that the reachable node considers dead', async () => {
+test('finds no sign of life from nodes that the reachable node considers dead', async () => {
   expect(await findSigns(() => ({}))).toEqual([]);
 });
 

@@ -15,7 +15,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(stateDir, { recursive: true }));
 
-/** A remote node that answers. With `reply`, the operator is at a terminal and gives that answer. */
+/** Sets up a remote node that answers. If `reply` is set, the operator is at a terminal and gives that reply. */
 function setUp(operator: { readonly reply?: boolean; readonly onNote?: (text: string) => void } = {}) {
   const node = { answers: true, local: 'unknown' as Awaited<ReturnType<NodeProbe['localState']>> };
   const listener = { isOpen: true, hasAnnouncedShutdown: false, close: () => undefined };
@@ -42,7 +42,7 @@ test('asks for nothing when local files show that the node is stopped', async ()
   expect(stop).not.toHaveBeenCalled();
 });
 
-test('accepts the announcement of the node once it no longer answers', async () => {
+test('accepts the shutdown announcement of a node once the node no longer answers', async () => {
   const { node, listener, confirm, watch } = setUp({ reply: false });
   await watch.ensureStopped(NODE, () => {
     Object.assign(listener, { isOpen: false, hasAnnouncedShutdown: true });
@@ -51,7 +51,7 @@ test('accepts the announcement of the node once it no longer answers', async () 
   expect(confirm).not.toHaveBeenCalled();
 });
 
-test('keeps waiting after an announcement while a process holds the directory', async () => {
+test('keeps waiting after a shutdown announcement while a process holds the directory', async () => {
   const { node, listener, watch } = setUp();
   const stopping = watch.ensureStopped(NODE, () => {
     listener.hasAnnouncedShutdown = true;
@@ -60,7 +60,7 @@ test('keeps waiting after an announcement while a process holds the directory', 
   await expect(stopping).rejects.toMatchObject({ failure: 'unavailable' });
 });
 
-test.each([true, false])('a lost connection is not a stop (the node answered first: %s)', async (answers) => {
+test.each([true, false])('a disconnect does not prove a stop (node answered first: %s)', async (answers) => {
   const { node, listener, watch } = setUp({ reply: false });
   node.answers = answers;
   const stop = vi.fn(() => {

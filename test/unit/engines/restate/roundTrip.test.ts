@@ -9,7 +9,10 @@ import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/
 import { decodeSet } from '../../../../src/engines/restate/observeLogs.ts';
 import { everywhere, evidence, FINGERPRINT, live } from '../../../support/restate/evidence.ts';
 
-/** Registers with every setting that an operator can make, and at each level a field of a later Restate version. */
+/**
+ * These registers contain every setting that an operator can make. Each level also has a field from a later Restate
+ * version.
+ */
 
 const EPOCH = 'pp_epoch_0';
 const later = { later: { blob: Uint8Array.of(1, 2), ratio: 2, big: (1n << 64n) - 1n } };

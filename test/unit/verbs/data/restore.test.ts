@@ -343,7 +343,7 @@ test('refuses to restore when two objects hold different entries for the same po
   }
 });
 
-test('verifies an object that was added after planning before the restore refers to it', async () => {
+test('verifies an object before using it in a restore, even if it was added after planning', async () => {
   const scene = await twoSegments();
   await backupData(scene.deps, [LOG]);
   kill(scene, 's1', 's2', 's3');

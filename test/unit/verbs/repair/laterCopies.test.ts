@@ -290,7 +290,7 @@ test('retire does not ask for consent again for a loss that was already accepted
   expect((await retiring()).needs).toEqual([]);
 });
 
-test('`verify` checks entries again that were accepted as lost and then came back', async () => {
+test('`verify` checks entries that came back after they were accepted as lost', async () => {
   const { cluster, ops, all } = await logOf(1);
   const [gone, ...others] = (await chainOf(cluster)).segments[0]?.nodeset ?? [];
   if (gone === undefined) throw new Error('no member');

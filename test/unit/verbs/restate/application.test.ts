@@ -23,7 +23,9 @@ const idIn = (partition: number, unique: number) =>
 const PLANNED_AT = 1;
 
 interface Application {
-  /** How far the other partition is ahead of partition 0 in the sequence numbers that it has seen from partition 0. */
+  /**
+   * How far the sequence number of partition 0 lags behind the highest one that the other partition has seen from it.
+   */
   readonly behind?: number;
   /** The callee that each open invocation waits for. */
   readonly waiting?: Map<string, string>;
@@ -33,7 +35,7 @@ interface Application {
   readonly isAdminDown?: boolean;
 }
 
-/** Checks an application whose partition 0 was rolled back. The partitions are modelled down to their sequence numbers. */
+/** Checks an application whose partition 0 was rolled back. The simulated partitions track sequence numbers. */
 async function check({
   behind = 0,
   waiting = new Map(),
@@ -105,7 +107,7 @@ async function check({
 }
 
 describe('messages of a partition that was rolled back', () => {
-  test('count as accepted when its stored probes arrived, and the probes are removed', async () => {
+  test('count as accepted when the stored probes have arrived, and the probes are then removed', async () => {
     const { result, probes } = await check({});
     expect(result).toEqual({
       messages: [{ logId: '0', state: 'accepted' }],
@@ -165,7 +167,7 @@ describe('a waiting call', () => {
     expect(result).toMatchObject({ resentResults: 0, stuckInvocations: [] });
   });
 
-  test('is left alone when the response of a callee that Restate does not retain was still in an outbox', async () => {
+  test('is left alone when the response was still in an outbox and Restate does not retain the callee', async () => {
     const waiting = new Map([[caller, callee]]);
     let probesSent = 0;
     // The first flush sends two probes: one to the callee's partition and one to the sender itself.

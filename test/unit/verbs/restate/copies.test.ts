@@ -119,7 +119,7 @@ describe('repair of a Restate cluster that lost copies', () => {
     expect(thinLogs({ ...afterLostMajority([4]), nodes: [1, 2, 3, 4].map((id) => node(id)) })).toEqual([]);
   });
 
-  it('trims up to a snapshot of this run, although the replicas report an older one that is retained', () => {
+  it('trims up to the snapshot that this run took, even if the replicas report an older retained snapshot', () => {
     const state = { ...afterLostMajority([4]), replicas: [{ ...replica(1), archivedLsn: 30n }] };
     expect(thinLogs(state, new Map([[0, 39n]]))).toEqual([{ logId: 0, end: 40n, archived: 39n }]);
   });

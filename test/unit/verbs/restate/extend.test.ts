@@ -52,8 +52,8 @@ test('does not extend a permanently sealed log', async () => {
 });
 
 /**
- * A cluster that seals the log on request, but then extends it by itself onto the nodeset `itsOwn` before the requested
- * segment is added. It does so for the first `turns` requests.
+ * Simulates a cluster that seals the log on request, but adds its own segment on the nodeset `itsOwn` before the
+ * requested segment can be added. This happens for the first `turns` requests.
  */
 function quickCluster(itsOwn: readonly number[], turns: number) {
   let chain: readonly Segment[] = [last];

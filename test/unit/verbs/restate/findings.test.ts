@@ -154,7 +154,7 @@ describe('the replicas of a partition', () => {
     );
   });
 
-  test('a partition that answers no call is not blamed on its epoch without evidence', async () => {
+  test('reports the cause as unknown when a partition answers no call and nothing points to its epoch', async () => {
     const answers = async () => ({ state: 'no' as const, wasCalled: true as const, detail: 'timeout' });
     const { finding } = await assess({ override: () => ({ answers }) });
     expect(finding('PARTITION_UNUSABLE')?.message).toContain(
@@ -199,7 +199,7 @@ test.each([
   [2, 'warning'],
   [1, 'info'],
 ])(
-  'a single copy on three nodes that are configured for %i is reported with severity %s',
+  'a single copy on three nodes that are configured for replication %i is reported with severity %s',
   async (copies, severity) => {
     const settings = async () =>
       [1, 2, 3].map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: copies } }));
@@ -255,7 +255,7 @@ describe('the identity behind an address', () => {
     expect(finding('WRONG_CLUSTER')?.message).toMatch(/`node-name` f00d.*\/data\/n1/);
   });
 
-  test("another cluster at an address in the nodes' own settings is critical", async () => {
+  test("reports a critical finding when an address in the nodes' own settings belongs to another cluster", async () => {
     const override = (cluster: RestateCluster): Partial<RestateCluster> => ({
       settings: async () => [
         { nodeId: 1, etcd: [], metadataAddresses: ['http://n1', 'http://n9', 'http://localhost:5122'] },

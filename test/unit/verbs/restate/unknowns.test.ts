@@ -12,7 +12,7 @@ const planWith = (unknown: Unknown): RegistersPlan =>
 const changes = (reviewed: Unknown, now: Unknown): string[] =>
   unknownsBeyond(planWith(reviewed), planWith(now));
 
-describe('an unknown found when a plan is applied', () => {
+describe('an unknown setting that is found when a plan is applied', () => {
   test('is accepted if it was reviewed with different wording', () => {
     expect(
       changes({ code: 'RULES', what: 'old words', consequence: 'Old words.' }, { code: 'RULES' }),

@@ -69,8 +69,8 @@ class Scene {
   }
 
   /**
-   * Repeatedly appends to a random log an entry that names this client's last acknowledged append as `log@position`.
-   * Each entry (the effect) thus names its cause.
+   * Appends to random logs in a loop. Each entry (the effect) names its cause, which is this client's last acknowledged
+   * append, as `log@position`.
    */
   async gossip(): Promise<void> {
     const logs = LOGS.map((id) => this.client(id));
@@ -153,7 +153,7 @@ test('finds no consistent cut when a log is reconfigured before the others pause
     LOGS.slice(0, 2).map(async (log, index) => {
       const client = world.client({ logId: log });
       await client.create({ clusterId: CLUSTER_ID });
-      // Its sequencer moves to the next server.
+      // The reconfiguration moves the sequencer of the second log to the next server.
       if (index === 1) await client.reconfigure();
       const chain = await world.metaStore.get(log);
       return { log, client, sequencer: chain?.segments.at(-1)?.sequencer?.serverId };

@@ -65,7 +65,7 @@ function keeperIn(
   return { keeper, clock, points, events, warnings, calls, write, stop: stop.signal };
 }
 
-test('creates points at intervals, prunes old ones, and raises an alarm from a failure until the next success', async () => {
+test('creates points at intervals, prunes old ones, raises an alarm on a failure and clears it on the next success', async () => {
   const { keeper, clock, points, events, calls, stop } = keeperIn(new MemoryRepository(), {
     stopAt: 6,
     failing: [3],

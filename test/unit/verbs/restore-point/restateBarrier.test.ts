@@ -36,7 +36,7 @@ class BusyCluster {
   };
   /** If true, the leader of log 0 never learns of new settings. */
   hasDeafLeader = false;
-  /** The number of the settings change that fails as if its caller had been killed, or 0 for none. */
+  /** Selects, by number, the settings change that fails as if its caller had been killed. With 0, no change fails. */
   isKilledAt = 0;
   #settingsSet = 0;
 
