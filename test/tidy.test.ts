@@ -141,12 +141,12 @@ test('no two verbs import each other, directly or through others', () => {
   expect([...calls].filter(([verb, reached]) => reached.has(verb)).map(([verb]) => verb)).toEqual([]);
 });
 
-test('only the step runner journals the steps of a plan, so none can run without being listed', () => {
+test('only the step runner journals the steps of a plan, so no step can run unless the plan lists it', () => {
   const journaling = files.filter(
     (file) =>
       /^src\/(verbs|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
   );
-  // The flow only adapts the journal of an earlier release, and passes each step through.
+  // `flow.ts` is allowed because it only adapts the journal of an earlier release and forwards each step.
   expect(journaling).toEqual(['src/plans/flow.ts', 'src/plans/steps.ts']);
 });
 

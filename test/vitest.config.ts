@@ -5,8 +5,8 @@ import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /**
- * The tests of `npm test`: those that check the most per second and need no program but Node. `npm run test:slow` runs
- * the other projects.
+ * The tests that `npm test` runs. They give the most coverage for their running time, and need no program other than
+ * Node. `npm run test:slow` runs the other projects.
  */
 const QUICK = [
   'test/*.test.ts',
@@ -31,7 +31,10 @@ const ON_ETCD = [
   'test/cli/nonsense.test.ts',
 ];
 
-/** `npm run test:extended` runs these, and `npm run test:slow` does not: with them, CI would take over 30 minutes. */
+/**
+ * `npm run test:extended` runs these tests. They are left out of `npm run test:slow` because CI would otherwise take
+ * over 30 minutes.
+ */
 const EXTENDED = [
   'test/integration/**/*.extended.test.ts',
   'test/integration/drill/every.test.ts',

@@ -152,7 +152,7 @@ describe('invalid input', () => {
     },
   );
 
-  it('has left the log unchanged and started no run in any of the tests above', async () => {
+  it('in the tests above left the log unchanged and started no run', async () => {
     expect(await standing()).toEqual(before);
     expect((await sandbox.json<{ runs: unknown[] }>(0, 'runs', 'list')).runs).toEqual([]);
   });

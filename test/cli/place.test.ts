@@ -5,7 +5,7 @@ import { CliSandbox } from '../support/cli.ts';
 import { runMain } from '../support/inProcess.ts';
 import { describeWith } from '../support/programs.ts';
 
-describeWith('etcd', 'place, on six servers and three members in three zones', () => {
+describeWith('etcd', 'place, with six servers and three etcd members in three zones', () => {
   let sandbox: CliSandbox;
   beforeAll(async () => {
     sandbox = await CliSandbox.up('--servers', '6', '--zones', '3', '--metastore', 'etcd');

@@ -38,7 +38,8 @@ test('every command in the finding and error catalogues parses', () => {
   const hints = Object.values(ERROR_CATALOGUE).flatMap(({ hint }) => commandsIn(hint));
   expect(next.length + hints.length).toBeGreaterThan(40);
   expect(complaints([...next, ...hints])).toEqual([]);
-  // Findings fill in their log and server, but hints are printed as they are and must be ready to paste.
+  // A finding's command is completed with its log and server. A hint is printed unchanged, so it must be ready to
+  // paste.
   for (const hint of hints) mustBePasteable([], `\`${hint}\``);
 });
 

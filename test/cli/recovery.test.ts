@@ -42,7 +42,7 @@ describe('rebuild-metastore and apply', () => {
     expect(stdout).toMatch(/^Log 1: PROVEN, its register is correct$/m);
     expect(stdout).toMatch(/^Every register is correct: no action is needed\.$/m);
     expect(await json(0, 'rebuild-metastore', '--apply', '--yes')).toMatchObject({ applied: false });
-    // A refusal suggests `all` when it concerns many logs.
+    // A refusal that concerns many logs suggests `all` in place of the log names, so the flags must accept that value.
     const forced = await json(0, 'force-new-cluster', '--accept-loss', 'all', '--accept-unproven', 'all');
     expect(forced).toMatchObject({ given: ['--accept-loss 1', '--accept-unproven 1'] });
   });
@@ -92,7 +92,7 @@ describe('rebuild-metastore and apply', () => {
     expect(other.stdout).toContain('E_WRONG_CLUSTER');
   });
 
-  it('apply a saved plan once despite a kill, and refuse it afterwards', async () => {
+  it('complete a saved plan after a kill, and refuse to apply it a second time', async () => {
     const kept = ['apply', sandbox.file('plan.json'), '--yes'];
     expect(await sandbox.run(kept, { killAtRecord: 6 })).toMatchObject({ signal: 'SIGKILL' });
     expect((await run('doctor')).stdout).toMatch(/1\s+run\s+was\s+not\s+finished.*`vlog-dr runs resume/s);

@@ -27,7 +27,7 @@ test('every command has a description, and examples that parse', () => {
   }
 });
 
-test("a command's help and the man page show its description and examples, and the list shows only its summary", async () => {
+test("the help and the man page show a command's description and examples, and the command list shows only its summary", async () => {
   const { stdout: help } = await runMain(['log', 'trim', '--help']);
   expect(help.replace(/\s+/g, ' ')).toContain('deletes it only with --apply');
   expect(help).toContain('Examples:\n  vlog-dr log trim orders --to 5000 --apply\n');

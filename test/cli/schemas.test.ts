@@ -166,7 +166,7 @@ const ELSEWHERE = [
   'schema',
   'completion',
   'init',
-  // test/compat/commandLines.test.ts validates these three.
+  // test/compat/commandLines.test.ts validates the output of the next three commands.
   'playbook approve',
   'drill trend',
   'drill verify-records',

@@ -9,7 +9,10 @@ import { runMain, validated } from '../support/inProcess.ts';
 import { until } from './support/build.ts';
 import { CurrentOperator, openFixture, RELEASES } from './support/fixtures.ts';
 
-/** The hidden commands and flags of dda11f9d do their work, and each prints one line about its replacement. */
+/**
+ * The commands and flags of release dda11f9d that are now hidden still work. Each prints one line about its
+ * replacement.
+ */
 
 const warnings = (stderr: string) =>
   stderr.split('\n').filter((line) => /^! .*(deprecated|Ignoring)/.test(line));
@@ -78,7 +81,7 @@ describe('on a native cluster', () => {
     );
   });
 
-  test('--lost is ignored, and --accept-loss of reconfigure accepts nothing', async () => {
+  test('--lost is ignored, and reconfigure does not treat --accept-loss as consent', async () => {
     for (const line of ['seal 1 --lost s1', 'reconfigure 1 --lost s1 --accept-loss 1']) {
       const { stdout, stderr } = await operator.run(`${line} --json`);
       expect(JSON.parse(stdout)).toMatchObject({ decision: 'apply', given: [] });
@@ -86,7 +89,7 @@ describe('on a native cluster', () => {
     }
   });
 
-  test('backup --follow --data follows the chains', async () => {
+  test('backup --follow --data backs up the chains and warns about --data', async () => {
     const follower = operator.start('backup --follow --data');
     await until(
       'the follower',
@@ -159,7 +162,7 @@ describe('the records of drills', () => {
     expect(await readFile(join(dir, 'trend.html'), 'utf8')).toContain('<td>lost-metastore</td>');
   });
 
-  test('are linked across a record without a manifest, and a changed or removed record is reported', async () => {
+  test('stay linked when one has no manifest, and fail verification when one is changed or removed', async () => {
     const { dir } = await openFixture('dda11f9d', 'drills');
     const plain = await openFixture('3c403f12', 'drills');
     await cp(plain.dir, dir, { recursive: true });

@@ -5,7 +5,7 @@ import { upgradePlaybook } from '../../src/compat/formats/playbooks.ts';
 
 /** Cases that the recorded fixtures do not contain. */
 
-test('damaged positions become ascending ranges, and current ranges are unchanged', () => {
+test('converts a list of damaged positions to ascending ranges, and leaves existing ranges unchanged', () => {
   const text = upgradeDamageLists('{"state":{"corrupt":["9","3","4"]}}');
   expect(JSON.parse(text).state.corrupt).toEqual([
     { from: '3', to: '5' },
@@ -14,7 +14,7 @@ test('damaged positions become ascending ranges, and current ranges are unchange
   expect(upgradeDamageLists(text)).toBe(text);
 });
 
-test('an install step without a result yields the chain that was planned behind the fence', () => {
+test('uses the chain that was planned after the fence when an old install step has no result', () => {
   const logs = ['a', 'b'].map((logId) => ({ logId, chain: { logId } }));
   const results = new Map([
     ['observe behind the fence', { logs }],
@@ -23,7 +23,7 @@ test('an install step without a result yields the chain that was planned behind 
   expect(upgradeStepResult('log b: install', results, {})).toEqual({ logId: 'b' });
 });
 
-test('the file of a Restate run is paired with its plan', () => {
+test('adds the plan to the result of an old Restate `keep` step, which holds only a file name', () => {
   const plan = { kind: 'rebuild-registers' };
   expect(upgradeStepResult('keep', new Map([['keep', 'registers.json']]), plan)).toEqual({
     plan,
@@ -31,14 +31,14 @@ test('the file of a Restate run is paired with its plan', () => {
   });
 });
 
-test('a rebuild plan that found a fork is obsolete and names the other side', () => {
+test('marks an old rebuild plan that found a fork as obsolete, and names the other side of the fork', () => {
   const logs = [{ logId: '1', otherSides: [{ logletId: 'X', servers: ['s1'] }] }];
   const upgraded = upgradePlan({ kind: 'rebuild-metastore', servers: [{ state: 'foreign' }], logs });
   expect(upgraded?.obsolete?.reason).toContain('loglet X of log 1 on s1');
   expect(upgraded?.plan).toMatchObject({ servers: [{ state: 'other cluster' }], logs: [{ sides: [] }] });
 });
 
-test('LOG_NOT_WRITABLE also matches a sealed log only in a Restate playbook with old codes', () => {
+test('adds LOG_STUCK_SEALED to a LOG_NOT_WRITABLE condition only if the Restate playbook uses old codes', () => {
   const withCodes = (...finding: string[]) => ({ drivers: ['restate'], steps: [{ when: { finding } }] });
   expect(upgradePlaybook(withCodes('LOG_NOT_WRITABLE'))).toEqual(withCodes('LOG_NOT_WRITABLE'));
   expect(upgradePlaybook(withCodes('LOG_NOT_WRITABLE', 'NODES_SILENT'))).toEqual(

@@ -1,8 +1,9 @@
 /**
- * The places where two releases disagree, so that the current code cannot match both. The later release wins, and
- * docs/operations/upgrade.md lists each difference. The guard fails on every break that is not listed here.
+ * The cases in which two releases disagree, so that the current code cannot match both. The code follows the later
+ * release, and docs/operations/upgrade.md lists each difference. The compatibility tests fail on every breaking change
+ * that is not listed here.
  *
- * Do not add to this list to make the guard pass. Restore the old behaviour in `src/compat/` instead.
+ * Do not add to this list to make those tests pass. Restore the old behaviour in `src/compat/` instead.
  */
 
 const RENAMED_CODES = [
@@ -87,7 +88,8 @@ export const DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
     'force-new-cluster .rebuild.servers[].state is no longer "foreign"',
     'rebuild-metastore .servers[].state is no longer "foreign"',
     'playbook-show .playbook.afterwards[] may now be object',
-    // A correction: a lost MetaStore is not a problem of the backups. `register` still reports both states.
+    // This change is a correction: a lost MetaStore is not a problem with the backups. The `register` field still
+    // reports both states.
     'backups-verify .logs[].problems[].kind is no longer "lost"',
     'backups-verify .logs[].problems[].kind is no longer "backwards"',
   ],

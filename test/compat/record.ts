@@ -111,7 +111,10 @@ async function saveStopped(operator: Operator, name: string): Promise<void> {
   await operator.run('sandbox start s1 s2 s3 s4 m1');
 }
 
-/** Process ids and locks mean nothing on another machine, where their holder would count as alive. */
+/**
+ * Excludes process ids and locks. They are meaningless on another machine, which would assume that the process holding
+ * a lock is still alive.
+ */
 function isPortable(path: string): boolean {
   return !/^(run|output)\/|\/lock\/|-lock$/.test(path);
 }

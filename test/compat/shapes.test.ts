@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { type Direction, findBreaks, toShape } from './support/shapes.ts';
 
-/** The guard is only as good as this comparison. */
+/** The compatibility tests rely on this comparison to detect breaking changes. */
 
 function compare(before: z.ZodType, now: z.ZodType, direction: Direction = 'output') {
   const shape = (schema: z.ZodType) => toShape(z.toJSONSchema(schema) as object);

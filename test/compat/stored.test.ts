@@ -70,7 +70,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
       await operator.run('backups test-restore --point saved');
   });
 
-  test('a rebuild that was killed behind the fence resumes', async () => {
+  test('a rebuild that was killed after the fence can be resumed', async () => {
     const operator = await startFixture(release, 'rebuild-killed');
     const [run] = (await operator.json('runs list')).runs;
     const { steps, results } = await operator.json(`runs resume ${run.runId}`);
@@ -81,7 +81,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
     await expectAllEntries(operator);
   });
 
-  test('the plans, runs and backups of a Restate cluster open', async () => {
+  test('the plans, runs and backups of a Restate cluster can be read', async () => {
     const operator = await openFixture(release, 'restate');
     await expectPlansAndRuns(operator);
     const { snapshots } = await operator.json('backups list');
@@ -90,7 +90,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
       expect(snapshot).toMatchObject({ state: 'sound', registers: { nodes_config: expect.any(Number) } });
   });
 
-  test("its playbooks load as a user's own playbooks", async () => {
+  test('the playbooks of that release pass lint as user-supplied playbooks', async () => {
     const { dir } = await openFixture(release, 'playbooks');
     const { files } = JSON.parse((await runMain(['playbook', 'lint', dir, '--json'])).stdout);
     expect(files).toHaveLength(readRecord(release).surface.playbooks.length);
@@ -106,7 +106,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
   });
 });
 
-test('a plan that is no longer safe is shown, and the command that plans again is offered', async () => {
+test('refuses a saved plan that is no longer safe, shows it, and prints the command that makes a new plan', async () => {
   const operator = await openFixture('dda11f9d', 'restate');
   const { stderr } = await operator.run('apply DIR/plans/forced.json --yes', 4);
   expect(stderr).toMatch(/gives up n\d, n\d and ends log 0 at \d+/);

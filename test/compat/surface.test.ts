@@ -149,7 +149,7 @@ describe.each(RELEASES)('the interface of %s', (release) => {
       expect(routes.length, server).toBeGreaterThan(5);
       for (const route of routes) {
         const [method = '', path = ''] = route.split(' ');
-        // A served route rejects the empty body or the unknown id with another status.
+        // A route that exists may reject the empty body or the unknown id, but not with 404.
         const response = await fetch(urls[server] + path.replace(/\{\w+\}/, '1'), { method });
         await response.body?.cancel();
         expect(response.status, `${server}: ${route}`).not.toBe(404);
@@ -176,8 +176,9 @@ describe.each(RELEASES)('the interface of %s', (release) => {
 });
 
 /**
- * A program passes options to the library and receives everything else, which decides the direction of each assignment.
- * Assignability ignores a removed optional member, so the member names are compared as well.
+ * A program passes options to the library and receives all other types from it. Options are therefore assigned in one
+ * direction, and the other types in the opposite one. Assignability ignores a removed optional member, so the member
+ * names are compared as well.
  */
 function writeTypeChecks(types: string): string {
   const lines = ["import type * as Before from './before.js';", "import type * as Now from './now.js';"];

@@ -8,7 +8,7 @@ import { encodeRecord } from '../../src/log/server/lmdb/records.ts';
 import { encodeLine } from '../../src/plans/runs/store.ts';
 import { openFixture, startFixture } from './support/fixtures.ts';
 
-/** Intact data from a newer version is reported as that. It must never look like damage or a lost disk. */
+/** Intact data from a newer version must be reported as having an unknown version, never as damage or a lost disk. */
 
 const RELEASE = '3c403f12';
 const ADVISES_GIVING_UP = /accept-loss|as lost|format a new|new disk|is damaged/;
@@ -18,7 +18,7 @@ test.each([
   ['loglet/', { future: true }],
   ['descriptor/', { future: true }],
   ['trim/', { future: true }],
-])('a LogServer refuses to start on a newer %s record', async (prefix, change) => {
+])('a LogServer refuses to start when its %s record is from a newer version', async (prefix, change) => {
   const operator = await openFixture(RELEASE, 'damaged');
   const { root, records } = openDatabases(dataFile(join(operator.dir, 'data/s1')), false);
   const [key = ''] = records.getKeys({ start: prefix, limit: 1 });
@@ -36,7 +36,7 @@ test.each([
   }
 });
 
-test('a newer register is reported as that, and a rebuild does not overwrite it', async () => {
+test('a register from a newer version causes E_UNKNOWN_VERSION, and a rebuild does not overwrite it', async () => {
   const operator = await startFixture(RELEASE, 'damaged');
   const dir = join(operator.dir, 'metastore/logs/1');
   const file = join(dir, (await readdir(dir)).sort().at(-1) ?? '');
@@ -54,7 +54,7 @@ test('a newer register is reported as that, and a rebuild does not overwrite it'
   }
 });
 
-test('a newer plan is reported as that', async () => {
+test('a plan from a newer version is refused with E_UNKNOWN_VERSION', async () => {
   const operator = await openFixture(RELEASE, 'damaged');
   const file = join(operator.dir, 'plans/seal.json');
   const { planId: _, fileDigest: __, evidence, ...body } = JSON.parse(await readFile(file, 'utf8'));
@@ -65,7 +65,7 @@ test('a newer plan is reported as that', async () => {
   }
 });
 
-test('a newer last line of a journal is not cut off as a torn write', async () => {
+test('the last line of a journal is not truncated as a torn write when it is from a newer version', async () => {
   const operator = await openFixture(RELEASE, 'rebuild-killed');
   const [{ runId }] = (await operator.json('runs list')).runs;
   const file = join(operator.dir, 'state/runs', runId, 'journal.jsonl');
@@ -75,7 +75,7 @@ test('a newer last line of a journal is not cut off as a torn write', async () =
   expect(await readFile(file, 'utf8')).toBe(before);
 });
 
-test('a newer snapshot is reported as that', async () => {
+test('backups list reports that a snapshot is from a newer version', async () => {
   const operator = await openFixture(RELEASE, 'damaged');
   const names = await readdir(join(operator.dir, 'repository'), { recursive: true });
   const file = join(
@@ -90,7 +90,7 @@ test('a newer snapshot is reported as that', async () => {
   expect((await operator.run('backups list', 3)).stdout).toContain('newer version');
 });
 
-test("a newer descriptor in a server's inventory is not taken for a damaged one", () => {
+test('an inventory descriptor from a newer version is reported as newer, not as damaged', () => {
   const logletId = '01M81QSXKM2ZKCCS0M1822Q07H';
   const bytes = Buffer.from(JSON.stringify({ logletId, future: true }));
   const state = {

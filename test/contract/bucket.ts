@@ -84,7 +84,7 @@ export function bucketContract(name: string, service: () => CloudService): void 
       expect(await collect(repository.list(''))).toEqual(['big.sst']);
     });
 
-    test('finds out who wrote an object when the responses to the writes are lost', async () => {
+    test('putIfAbsent distinguishes its own object from an existing one when its responses are lost', async () => {
       const { direct, faulty } = await openFaulty((request) =>
         isWrite(request) ? 'lose response' : undefined,
       );
@@ -93,7 +93,7 @@ export function bucketContract(name: string, service: () => CloudService): void 
       expect(await Promise.all(outcomes)).toEqual(['created', 'exists']);
     });
 
-    test('a write whose response was lost stays of unknown outcome when the retry is denied', async () => {
+    test('reports an unknown outcome when the response to a write is lost and the retry is denied', async () => {
       const faults: Fault[] = ['lose response'];
       const { faulty } = await openFaulty(() => faults.shift() ?? 403);
       await expect(faulty.putIfAbsent('k', bytes('x'))).rejects.toMatchObject({ failure: 'outcomeUnknown' });

@@ -77,7 +77,7 @@ function provisioning({ world, server }: Given): void {
     expect(refusal(await server().provision(GENERATION, differing))).toBe('descriptorDiffers');
   });
 
-  test('a later copy is created only outside the nodeset, starts sealed and closed, and is filled by repair', async () => {
+  test('a copy can be added later only outside the nodeset, starts sealed and closed, and is filled by repair', async () => {
     const [own, ...others] = world().servers;
     const descriptor = await openLoglet(others);
     const { logletId: id } = descriptor;
@@ -101,7 +101,8 @@ function provisioning({ world, server }: Given): void {
     expect(texts(value(await own.read({ logletId: id, from: 1n, to: 4n })).entries)).toEqual(
       texts(entries(1n, 3n)),
     );
-    // The new start is beyond the entries that the copy holds. A copy cannot have holes, so it starts again there.
+    // The new start is beyond the entries that the copy holds. A copy cannot have holes, so it restarts at the new
+    // position.
     const anew = value(await own.provisionCopy(GENERATION, { ...copy, from: 4n }));
     expect(anew).toMatchObject({ firstHeld: 4n, localTail: 4n });
     expect(refusal(await own.store({ logletId: id, entries: entries(4n, 5n), knownCommitted: 4n }))).toBe(
@@ -109,7 +110,7 @@ function provisioning({ world, server }: Given): void {
     );
   });
 
-  test('a later copy skips lost ranges, and accepts their entries if they are found', async () => {
+  test('a copy that is added later skips lost ranges, but accepts their entries in a later repair', async () => {
     const [own, ...others] = world().servers;
     if (own === undefined) throw new Error('no server');
     const descriptor = await openLoglet(others);

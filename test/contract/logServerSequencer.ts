@@ -88,7 +88,7 @@ export function sequencerContract({ world, server }: Given): void {
     expect(refusal(await server().acknowledgedTail(id))).toBeDefined();
   });
 
-  test('a pause holds back appends from every store until it is resumed', async () => {
+  test('no store receives an append while the sequencer is paused, and the append completes after the resume', async () => {
     const { logletId: id } = await openLoglet(world().servers);
     await server().append(id, payloads('before'));
     expect(await server().pause('one', [id], 2_000)).toEqual([

@@ -140,7 +140,7 @@ export function metaStoreContract(name: string, start: () => Promise<MetaStoreUn
       expect(await collect(store.history(LOG))).toEqual([aChain()]);
     });
 
-    test('returns the history after a known value, or from the same version on if the digest differs', async () => {
+    test('returns the versions after a given one, and includes that version if its digest differs', async () => {
       const chains = chainVersions(aChain(), 5);
       await install(chains);
       const third = identityOf(chains[2] as Chain);

@@ -28,8 +28,8 @@ function cases(): Case[] {
     const observation = history.world.observe();
     const dice = new Dice(seed);
     const said = dice.pick(observation.chains)?.chain ?? history.world.chain;
-    // The claimed trim point is usually below the end of the log. A claim beyond the end implies more; see the last
-    // test.
+    // The claimed trim point is usually below the end of the log. A claim beyond the end has further consequences,
+    // which the last test covers.
     const trimPoint = said.trimPoint + BigInt(dice.below(30));
     const claim = { ...said, trimPoint, version: said.version + 1 };
     const before = withChain(observation, { ...claim, trimPoint: said.trimPoint }, dice.chance(0.5));

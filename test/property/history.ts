@@ -51,8 +51,8 @@ export interface Dangers {
   readonly trims: boolean;
   readonly damage: boolean;
   /**
-   * Allows earlier recoveries, each of which starts a new generation: either only proven ones, or also unproven ones
-   * that an operator accepted.
+   * Allows earlier recoveries, each of which starts a new generation. The value selects whether they must be proven, or
+   * may also be unproven and accepted by an operator.
    */
   readonly recoveries?: 'proven' | 'accepted';
 }

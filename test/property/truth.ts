@@ -63,7 +63,9 @@ export function wrongs({ history, rebuilt }: Case): string[] {
   return wrong;
 }
 
-/** Whether some trim went to this point, and no loglet of a later generation starts below it. */
+/**
+ * Whether the log was trimmed to this point, and no loglet of a later generation than that trim starts below the point.
+ */
 function wasTrimmed({ world, trims, madeIn }: History, trimPoint: bigint): boolean {
   return trims.some(
     ({ to, generation }) =>
@@ -78,8 +80,8 @@ function isActive({ activated }: History, { logletId, nodeset, durability }: Seg
 }
 
 /**
- * Lists the acknowledged positions of the true chain that no responding store holds and that are not reported as lost
- * or possibly lost.
+ * Lists the acknowledged positions of the true chain that are missing without being reported. No responding store holds
+ * them, yet they are not reported as lost or possibly lost.
  */
 export function unmentioned({ history, rebuilt }: Case): string[] {
   const { world, acknowledged } = history;

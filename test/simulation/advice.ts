@@ -15,7 +15,7 @@ export interface Advised {
   readonly last: Assessment;
 }
 
-/** More commands than any sequence that makes progress needs. */
+/** The limit on the number of commands. Advice that makes progress never needs this many. */
 const MOST_COMMANDS = 40;
 /** A command may fail once because a server was slow. */
 const PATIENCE = 2;
@@ -94,8 +94,8 @@ export async function mustEndHealthy(world: World, typist: Typist): Promise<void
     ({ severity, code, logId, next }) =>
       severity !== 'info' &&
       !(code === 'SEGMENT_LOST' && logId !== undefined && !known.has(logId as LogId)) &&
-      // The remaining servers allow no further repair: no server can take a copy, or the other copies of a descriptor
-      // were lost with their disks.
+      // These findings may remain if no repair is possible: either no server can take a copy, or the other copies of a
+      // descriptor were lost with their disks.
       !((code === 'SEGMENT_UNDER_REPLICATED' || code === 'RECORDS_DAMAGED') && next === null),
   );
   const said = wrong.map((one) => `${one.code}: ${one.message}`).join(' ');

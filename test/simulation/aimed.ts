@@ -5,8 +5,8 @@ import { CALM } from './sim/network.ts';
 const WINDY = { lost: 0.004, twice: 0.02, late: 0.004, spreadMs: 15 };
 
 /**
- * Profiles that each target one failure, while the seed determines everything else. They exercise the rules whose
- * removal no broad profile detects within a few hundred seeds.
+ * Each of these profiles targets one failure, and the seed determines everything else. They cover the protocol rules
+ * that could otherwise be removed without a broad profile failing within a few hundred seeds.
  */
 export const AIMED: Readonly<Record<string, Profile>> = {
   tails: {

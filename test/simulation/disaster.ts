@@ -194,7 +194,9 @@ function returnLater(world: World, silence: Silence, rng: Rng): void {
   }
 }
 
-/** Replaces a disk without the fence's knowledge. The new store is empty, and is not admitted to the old side. */
+/**
+ * Replaces a disk with one that the fence has not reached. The new store is empty, and is not admitted to the old side.
+ */
 function wipeLater(world: World, silence: Silence, rng: Rng): void {
   const { oldSideDisk } = world.scenario;
   world.scheduler.after(rng.next() * (oldSideDisk ? 900 : 2_500), () => {
@@ -218,7 +220,8 @@ function joinSide(world: World, id: ServerId, silent: readonly ServerId[]): void
 }
 
 /**
- * While servers are unreachable, the advice may end in any state. `finish.ts` checks where it ends once they are back.
+ * While servers are unreachable, following the advice may leave the cluster in any state. `finish.ts` checks the final
+ * state once the servers are back.
  */
 async function seekAdvice(
   world: World,
@@ -302,7 +305,8 @@ async function lifeAfter(world: World, recoveries: readonly Recovery[], rng: Rng
     trims: world.scenario.trims > 0 ? rng.between(0, 1) : 0,
     chores: world.scenario.chores,
   };
-  // Two operators may each believe that their registers are now current. One of them must find out that this is false.
+  // Two operators may each believe that their own registers are now current. One of them must discover that they are
+  // not.
   await Promise.all(
     done.map((metaStore) => work(world, { metaStore, stopped: false }, load, new Map(), 'n')),
   );

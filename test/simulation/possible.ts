@@ -160,7 +160,7 @@ function* hiddenSuccessors(view: View, register: readonly Loglet[]): Iterable<Lo
 
 const ANYTHING: SuccessorRule = { durability: { kind: 'count', copies: 1 }, minNodesetSize: 1, minZones: 0 };
 
-/** Whether the server is unreachable, or has a disk that is not known to be as old as the last loglet. */
+/** Whether the server is unreachable, or its disk may be newer than the last loglet. */
 function mayHide({ answer }: ObservedServer, oldStores: ReadonlySet<StoreId>): boolean {
   return answer.kind !== 'answered' || !oldStores.has(answer.status.storeId);
 }
@@ -217,7 +217,10 @@ function unseenMembers({ observation }: View, { nodeset }: Loglet): ServerId[] {
     .map((member) => member.serverId);
 }
 
-/** After the fence, only unreachable members still obey the old control plane. A required snapshot stops them too. */
+/**
+ * After the fence, only unreachable members still obey the old control plane. If snapshots are required, the old
+ * control plane cannot continue even on those members.
+ */
 function acceptableEnds(view: View, { register, active }: PossibleWorld): Set<LogletId> {
   const ends = new Set<LogletId>();
   for (const loglet of [...register].reverse()) {

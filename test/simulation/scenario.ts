@@ -80,11 +80,11 @@ export interface Scenario {
   readonly readers: number;
   /** The disaster strikes at a step of a reconfiguration, and the servers that know of that step become unreachable. */
   readonly worst: boolean;
-  /** The longest that the repository takes to process a client's call. The call takes effect however late it is. */
+  /** The maximum time that the repository takes to process a client's call. A delayed call still takes effect. */
   readonly repositoryDelayMs: number;
   /**
-   * The repository neither lists nor returns its newest documents. This is used only if the repository serves as
-   * nothing more than evidence.
+   * The repository neither lists nor returns its newest documents. This fault is used only if the repository's sole
+   * role is to provide evidence.
    */
   readonly staleRepository: boolean;
   /** Client messages that are in flight when the disaster strikes are lost. */
@@ -199,8 +199,8 @@ const CLOSE = ['last nodeset', 'last nodeset but one'] as const;
 const WORST: readonly Moment[] = ['provisioned', 'installed', 'activated', 'active', 'active', 'stored'];
 
 /**
- * Picks the moment of the disaster. The count is bounded by an estimate of how often that moment occurs in a run with
- * this many segments, so it is usually reached.
+ * Picks the kind of moment at which the disaster strikes, and which occurrence of it. The count is limited to the
+ * estimated number of occurrences in a run with this many segments, so the run usually reaches it.
  */
 function strikeOf(rng: Rng, segments: number, worst = false): NonNullable<Scenario['strike']> {
   const moment = rng.pick(worst ? WORST : MOMENTS);

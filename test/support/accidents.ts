@@ -23,7 +23,7 @@ interface Scene {
 }
 
 interface Accident {
-  /** Whether the accident can happen in this cluster. If omitted, it always can. */
+  /** Whether the accident can happen in this cluster. If omitted, the accident is always possible. */
   readonly can?: (cluster: Cluster, operator: Operator) => boolean;
   readonly happen: (scene: Scene) => Promise<unknown>;
 }

@@ -245,7 +245,7 @@ export class World {
     };
   }
 
-  /** Writes the register as an operator does who accepts the loss of all entries starting at `from`. */
+  /** Writes the register as it is after an operator has accepted the loss of all entries starting at `from`. */
   acceptLoss(from: bigint): void {
     const { version, segments } = this.chain;
     const loss = { from, fencedOutside: [], reason: 'test' };

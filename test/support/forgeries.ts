@@ -58,7 +58,7 @@ interface Said {
 }
 
 /**
- * Writes forged objects of every kind, as an attacker could who has this software and full knowledge of the cluster.
+ * Writes forged objects of every kind. It models an attacker who has this software and full knowledge of the cluster.
  */
 export async function writeLies(world: TestCluster, repository: Repository): Promise<void> {
   const snapshots = snapshotsIn(world, repository);

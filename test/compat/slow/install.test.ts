@@ -57,7 +57,7 @@ async function expectDrillToHold(command: string) {
   expect(result).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
 }
 
-test.each(['tarball', 'git'] as const)('from %s, into a project', async (source) => {
+test.each(['tarball', 'git'] as const)('installs from %s into a project, passes the drill and loads as a library', async (source) => {
   const project = join(root, `project-${source}`);
   await mkdir(project);
   await writeFile(join(project, 'package.json'), '{ "private": true }');
@@ -71,20 +71,20 @@ test.each(['tarball', 'git'] as const)('from %s, into a project', async (source)
 test.each([
   ['tarball', []],
   ['git', ['--install-links']],
-] as const)('from %s, globally', async (source, flags) => {
+] as const)('installs from %s globally and passes the drill', async (source, flags) => {
   const prefix = join(root, `global-${source}`);
   await run(root, 'npm', 'install', '--global', '--prefix', prefix, ...flags, sources[source]);
   await expectDrillToHold(join(prefix, 'bin/vlog-dr'));
 });
 
-test('from git, globally and without the flag, names the command that works', async () => {
+test('a global install from git fails without --install-links, and prints the correct command', async () => {
   const prefix = join(root, 'global-linked');
   const install = run(root, 'npm', 'install', '--global', '--prefix', prefix, sources.git);
   await expect(install).rejects.toThrow('npm install --global --install-links');
   expect(() => lstatSync(join(prefix, 'bin/vlog-dr'))).toThrow('ENOENT');
 });
 
-test('in a checkout, with npm ci --omit=dev', async () => {
+test('installs in a checkout with npm ci --omit=dev and passes the drill', async () => {
   await rm(join(clone, 'dist'), { recursive: true, force: true });
   await run(clone, 'npm', 'ci', '--omit=dev');
   expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);

@@ -9,7 +9,7 @@ import { readRecord, temporaryDir } from '../support/fixtures.ts';
 import * as history from '../support/history.ts';
 import { parseMetrics, scrapeFollower } from '../support/surface.ts';
 
-/** What dda11f9d offered for Restate, checked against real nodes. */
+/** Checks the Restate features of release dda11f9d against real nodes. */
 
 const RELEASE = 'dda11f9d';
 const checkout = new Build(CHECKOUT);

@@ -60,7 +60,7 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     const oldFollower = inBackground(old, 'backup --follow');
     await expectProgress(old);
 
-    // The tool: it works with the old servers, including the one that reports a damaged entry.
+    // Upgrade the tool first. It must work with the old servers, including the one that reports a damaged entry.
     const { logServers, findings } = await current.json('assess', 3);
     expect(logServers.map(({ state }: { state: string }) => state)).toEqual(SERVERS.map(() => 'ok'));
     expect(findings).toContainEqual(expect.objectContaining({ code: 'ENTRIES_CORRUPT' }));
@@ -69,7 +69,7 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     expect(resumed.outcome).toBe('done');
     await current.run('backup --data');
 
-    // The follower. The old one keeps running, to show that it also works with new servers.
+    // Upgrade the follower. The old follower keeps running, to show that it also works with new servers.
     const follower = inBackground(current, 'backup --follow');
     for (const id of SERVERS) {
       const move = `reconfigure --all --exclude ${id} --apply --yes`;
@@ -80,7 +80,7 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     }
     if (metaStore === 'file') await restart(current, 'm1');
 
-    // Old clients with new servers: they append, reconfigure and read.
+    // Old clients must be able to append, reconfigure and read on the new servers.
     const { version } = (await old.json('assess', 0, 3)).logs[0];
     await old.run('reconfigure 1 --apply --yes');
     await expectProgress(old);
@@ -148,7 +148,7 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
   });
 });
 
-test.each(RELEASES)('many logs are rebuilt on servers of %s, which accept no batches', async (release) => {
+test.each(RELEASES)('a rebuild of many logs falls back to single requests on servers of %s, which do not support batches', async (release) => {
   const logs = 40;
   const requests = await rebuildManyLogs(await Build.ofCommit(release), { logs, metaStore: 'file' });
   expect(requests['/v1/batch/compare-and-set']).toBeGreaterThan(0);

@@ -17,7 +17,7 @@ export async function readFiles(
     const path = relative(dir, join(entry.parentPath, entry.name));
     if (!entry.isFile() || !isWanted(path)) continue;
     const content = await readFile(join(dir, path));
-    // A store's file ends in megabytes of reserved zeros, which `size` restores.
+    // A store's file ends in megabytes of reserved zeros. Unpacking restores them by extending the file to `size`.
     const end = content.findLastIndex((byte) => byte !== 0) + 1;
     files[path] = { size: content.length, bytes: content.toString('latin1', 0, end) };
   }

@@ -2,9 +2,12 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Operator } from './build.ts';
 
-/** Gives a cluster a past, using only the commands of the release under test. */
+/** Builds up the history of a cluster, using only the commands of the release under test. */
 
-/** Plans and journals contain their directory, so its name is fixed and says nothing about the recording machine. */
+/**
+ * Plans and journals contain the path of this directory. The path is fixed so that it reveals nothing about the
+ * recording machine.
+ */
 export const FIXTURE_DIR = '/tmp/vlog-dr-fixture';
 export const ENTRIES = 150;
 export const TRIMMED = 20;
@@ -31,7 +34,7 @@ export async function loseMetaStore(operator: Operator): Promise<void> {
   await operator.run('force-new-cluster --plan-out DIR/plans/force-new-cluster.json', 0, 3);
 }
 
-/** Starts the saved rebuild and kills it after it has journaled its second plan, behind the fence. */
+/** Starts the saved rebuild, and kills it once it has journaled the second plan, which it makes after the fence. */
 export async function interruptRebuild(operator: Operator): Promise<void> {
   await mustKill(operator, 'apply DIR/plans/rebuild-metastore.json --yes', 2, 'observe behind the fence');
 }
@@ -42,8 +45,8 @@ export async function finishRebuild(operator: Operator): Promise<void> {
 }
 
 /**
- * Damages one entry on one server and makes that server notice it. Then it saves a plan of every other kind, and leaves
- * a playbook run open, killed while its repair was under way.
+ * Damages one entry on one server and makes that server detect the damage. Then saves a plan of every other kind, and
+ * kills a playbook during its repair so that the run stays open.
  */
 export async function damageAndLeaveRunOpen(operator: Operator): Promise<void> {
   const { logs } = await operator.json('assess', 0, 3);
@@ -57,7 +60,10 @@ export async function damageAndLeaveRunOpen(operator: Operator): Promise<void> {
   await mustKill(operator, run, 1, '"command":"repair"');
 }
 
-/** Leaves a Restate cluster's backups, plans and journals. The nodes' own data is not ours to keep compatible. */
+/**
+ * Produces the backups, plans and journals of a Restate cluster. vlog-dr is not responsible for the compatibility of
+ * the nodes' own data.
+ */
 export async function startRestate(operator: Operator): Promise<void> {
   await operator.run('sandbox up --driver restate --metastore etcd --repo file://DIR/repository');
   await mkdir(join(operator.dir, 'plans'));

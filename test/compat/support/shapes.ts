@@ -79,7 +79,7 @@ function findBreaksIn(before: Alternative, now: Shape, direction: Direction, pat
   const candidates = (sameTags.length > 0 ? sameTags : sameType).map((one) =>
     findFieldBreaks(before, one, direction, path),
   );
-  // The closest alternative is taken for the successor of the old one.
+  // Assume that the alternative with the fewest breaking changes is the one that replaced the old alternative.
   const [closest] = candidates.sort((a, b) => a.length - b.length);
   return closest ?? [`${path} is no longer ${typeName(before)}`];
 }

@@ -18,7 +18,7 @@ import { realClock } from '../../support/realClock.ts';
 const SERVICE = new URL('../../../dist/bundle/restateService.js', import.meta.url).pathname;
 
 describeWith('azurite', 'a Restate node that keeps its snapshots in Azure', () => {
-  test('is restored to a point although it has taken a later snapshot', async () => {
+  test('is restored to a restore point that is older than its latest snapshot', async () => {
     const azurite = await startAzurite();
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-azure-'));
     const [fabric = '', admin = '', ingress = '', service = ''] = (await freePorts(4)).map(

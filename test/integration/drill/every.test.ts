@@ -19,13 +19,15 @@ interface Drill {
 }
 
 const PLAYED_ELSEWHERE = [
-  // It copies partitions through a snapshot repository, which drills lack. `restate/deadMajority.test.ts` runs it.
+  // This playbook copies partitions through a snapshot repository, which drills do not have.
+  // `restate/deadMajority.test.ts` runs it.
   'restate-fewer-copies',
-  // It changes nothing, and hands over to `cluster-lost`, which has a drill. `playbook/allDisksLost.test.ts` runs it.
+  // This playbook changes nothing and hands over to `cluster-lost`, which has a drill. `playbook/allDisksLost.test.ts`
+  // runs it.
   'all-disks-lost',
 ];
 
-it('every bundled playbook has a drill', async () => {
+it('every bundled playbook has a drill or is listed as tested elsewhere', async () => {
   const { stdout } = await runMain(['playbook', 'list', '--json']);
   const { playbooks } = JSON.parse(stdout) as { playbooks: readonly { id: string }[] };
   const drilled = new Set([...SCENARIOS.map((scenario) => scenario.playbook), ...PLAYED_ELSEWHERE]);

@@ -63,7 +63,7 @@ describeWith('etcd', 'an etcd with users', () => {
   });
 });
 
-describeWith(['etcd', 'openssl'], 'an etcd that wants certificates', () => {
+describeWith(['etcd', 'openssl'], 'an etcd that requires client certificates', () => {
   let dir: string;
   let tls: EtcdTls;
   let etcd: Etcd;

@@ -65,15 +65,15 @@ describeWith(['etcd', 'etcdctl'], 'two of three etcd members and their data are 
 });
 
 describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority comes back', () => {
-  it('completes the survivor from the loglets, and fences and reports the old majority', async () => {
+  it('brings the survivor up to date from the loglets, and fences and reports the old majority', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
-    // A majority has the first version, but this member may receive it later. A read through the member waits until it
-    // has.
+    // A majority has the first version, but this member may receive it later. A read through this member blocks until
+    // the version has arrived.
     await sandbox.must(0, 'log', 'tail', '1', '--config', await seenThrough('m1'));
     await sandbox.killMember('m1');
     await load('300', '--reconfigure-every', '100');
     await sandbox.must(0, 'sandbox', 'kill', 'm2', 'm3');
-    // Move the data directories out of the command's sight. They will return unchanged later.
+    // Move the data directories so that the command cannot find them. They are moved back unchanged later.
     const away = async (id: string) => rename(sandbox.file('metastore', id), sandbox.file(`${id}.away`));
     await Promise.all(['m2', 'm3'].map(away));
 
@@ -98,7 +98,7 @@ describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority c
       ['m2', true],
       ['m3', true],
     ]);
-    // The old majority's chains count as evidence, but are no reason to change registers that are correct.
+    // The chains of the old majority count as evidence, but they must not cause a correct register to be changed.
     expect(seen.rebuild.logs.map(({ decision }) => decision)).toEqual(['nothing to do']);
     expect(seen.additions.map(({ name }) => name)).toEqual(['m2', 'm3']);
     await sandbox.must(0, 'reconfigure', '1', '--config', await seenThrough('m1'), '--apply', '--yes');
@@ -236,7 +236,7 @@ describeWith(['etcd', 'etcdctl'], 'an etcd with users', () => {
   }, 300_000);
 });
 
-describeWith('node', 'a file MetaStore is lost, and a copy of it is left', () => {
+describeWith('node', 'a file MetaStore is lost, but a copy of it survives', () => {
   it('fills an empty MetaStore from the copy and the loglets', async () => {
     sandbox = await CliSandbox.up('--servers', '3');
     await load('100', '--reconfigure-every', '50');

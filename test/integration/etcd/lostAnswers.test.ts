@@ -10,7 +10,7 @@ import { collect } from '../../support/snapshots.ts';
 
 const LOG = logId('1');
 
-describeWith('etcd', 'a compare-and-set whose answer is lost', () => {
+describeWith('etcd', 'a compare-and-set whose response is lost', () => {
   let etcd: Etcd;
   let proxy: EtcdProxy;
   let prefixes = 0;

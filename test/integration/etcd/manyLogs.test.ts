@@ -7,7 +7,7 @@ const LOGS = 150;
 
 // Without batches, each log costs more than 20 requests.
 test.each(needs('etcd') ? ['file', 'etcd'] : ['file'])(
-  'a rebuild of many logs shares its requests among them (MetaStore: %s)',
+  'a rebuild of many logs batches its requests, and sends fewer than five per log (MetaStore: %s)',
   { timeout: 180_000 },
   async (metaStore) => {
     const requests = await rebuildManyLogs(new Build(CHECKOUT), { logs: LOGS, metaStore });

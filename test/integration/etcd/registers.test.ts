@@ -9,7 +9,7 @@ const EPOCHS: RegisterSet = new Map(
   Array.from({ length: 100 }, (_, id) => [`pp_epoch_${id}`, { version: 1, bytes: Buffer.from(`${id}`) }]),
 );
 
-describeWith('etcd', 'an etcd that Restate keeps its registers in', () => {
+describeWith('etcd', 'an etcd that holds the registers of Restate', () => {
   let etcd: Etcd;
   let store: EtcdRegisterStore;
 
@@ -29,7 +29,7 @@ describeWith('etcd', 'an etcd that Restate keeps its registers in', () => {
     expect([...(await store.readAll()).keys()]).toEqual(['pp_epoch_99']);
   });
 
-  test('completes a fill that an earlier attempt wrote in part', async () => {
+  test('completes a fill that an earlier attempt left partly written', async () => {
     await store.compareAndSet('pp_epoch_99', 7, { version: 1, bytes: Buffer.from('99') });
     await store.fill(EPOCHS);
     expect((await store.readAll()).size).toBe(EPOCHS.size);

@@ -11,7 +11,7 @@ import { collect } from '../../support/snapshots.ts';
 
 const LOG = logId('1');
 
-describeWith('etcd', 'an etcd that began anew from an older state, or was compacted', () => {
+describeWith('etcd', 'an etcd that was rolled back or compacted', () => {
   let etcd: Etcd;
   let proxy: EtcdProxy;
   beforeAll(async () => {

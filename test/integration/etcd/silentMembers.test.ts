@@ -18,7 +18,7 @@ const FORCE = ['force-new-cluster'] as const;
 const APPLY = [...FORCE, '--apply', '--yes'] as const;
 const DESTROYED = '--old-metastore-destroyed';
 
-describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live', () => {
+describeWith(['etcd', 'etcdctl'], 'members that are running but unreachable', () => {
   let sandbox: CliSandbox;
   beforeEach(async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--zones', '3', '--metastore', 'etcd');
@@ -64,7 +64,7 @@ describeWith(['etcd', 'etcdctl'], 'members that are silent from here, and live',
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   }, 300_000);
 
-  it('are replaced by a plan that lists the new locations and the fatal failures', async () => {
+  it('get a replacement plan that lists the locations of the new members and the failures that they would not survive', async () => {
     const text = (await sandbox.text('vlog-dr.yaml')).replace(
       'stateDir: state',
       'tolerate: {zone: 1}\nstateDir: state',

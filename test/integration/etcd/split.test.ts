@@ -16,7 +16,7 @@ describeWith('etcd', 'two etcd clusters', () => {
   });
   afterAll(() => Promise.all([first?.stop(), second?.stop()]));
 
-  test('are both reported and neither is written when they share one list of endpoints', async () => {
+  test('are both reported, and writes are refused, when one list of endpoints includes both', async () => {
     const prefix = '/split';
     const store = first.store({ prefix, endpoints: [...first.endpoints, ...second.endpoints] });
     const { members } = await store.health();

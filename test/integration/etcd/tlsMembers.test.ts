@@ -14,7 +14,7 @@ type Plan = ForceNewClusterPlan & { readonly health: readonly { state: string; c
 
 const NAMES = ['m1', 'm2', 'm3'] as const;
 
-describeWith(['etcd', 'etcdctl', 'openssl'], 'members that take nobody without a certificate', () => {
+describeWith(['etcd', 'etcdctl', 'openssl'], 'members that require client certificates', () => {
   let sandbox: CliSandbox;
   let etcd: Etcd;
   let dir: string;

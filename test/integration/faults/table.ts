@@ -36,8 +36,8 @@ const HANGS_MS = 1_200_000;
 const KILLS = 3;
 
 /**
- * Defines the fault tests for one command, which is killed or hit by a fault at journal records that the seed picks.
- * The cases share a world, which is replaced after a case fails.
+ * Defines the fault tests for one command. Each case kills the command or injects a fault at a journal record that the
+ * seed picks. The cases share a world, which is replaced after a case fails.
  */
 export function faultsOf(
   command: Command,
@@ -93,7 +93,8 @@ interface Chosen {
 }
 
 /**
- * Picks `count` consecutive faults from a seeded offset, each at one record. `FAULTS_ALL=1` picks all, at all records.
+ * Picks `count` consecutive faults, starting at an offset that the seed determines. Each fault is injected at one
+ * journal record. With `FAULTS_ALL=1`, every fault is injected at every record.
  */
 function chosen(random: SeededRandom, count: number): Chosen[] {
   const all: Chosen[] = STRIKES.map((strike) => ({

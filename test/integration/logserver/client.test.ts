@@ -115,7 +115,7 @@ test('reports a timed-out read as unavailable and a timed-out write as an unknow
   await expect(timedOut(client.append(ID, [new Uint8Array(1)]))).rejects.toEqual(failing('outcomeUnknown'));
 });
 
-test('waits only once for an unreachable server, and resumes calls as soon as it answers', async () => {
+test('fails calls immediately after one has timed out, and sends them again once the server answers', async () => {
   const { client, asked, timeOuts, timedOut } = await unanswered({ waitOnce: true });
   await expect(timedOut(client.adopt(GENERATION))).rejects.toEqual(failing('outcomeUnknown'));
   // The client sends a probe instead of the second call, so that call is known to have had no effect.

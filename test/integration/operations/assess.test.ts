@@ -104,7 +104,7 @@ describe('the MetaStore', () => {
     expect(assessment.logs[0]?.segments).toHaveLength(2);
   });
 
-  it('is reported with an unreadable register, and the chain is still shown', async () => {
+  it('gets a finding when a register is unreadable, and the chain is still shown', async () => {
     const cluster = await grown(2);
     const get = async () => {
       throw new PortError('corrupt', { subject: 'metastore get', message: 'its digest does not match' });
@@ -189,7 +189,7 @@ describe('servers', () => {
     expect(next).toContainEqual(nextCommand('admit', 's4'));
   });
 
-  it('of another cluster are reported as foreign, or as E_WRONG_CLUSTER if all are', async () => {
+  it('of another cluster are reported as foreign, and cause E_WRONG_CLUSTER if every server is foreign', async () => {
     const cluster = await grown(1, { servers: 3 });
     const other = '00000000-0000-4000-8000-0000000000ff' as never;
     await expect(assess({ ...operationsOn(cluster), clusterId: other })).rejects.toMatchObject({

@@ -25,7 +25,7 @@ describe('a rebuild that checks every entry', () => {
     return { cluster, ops: operationsOn(cluster), first };
   }
 
-  it('drops the assumption about unread copies that an unchecked plan lists', async () => {
+  it('does not list the assumption about unread copies, unlike a rebuild without the check', async () => {
     const { ops } = await lostMetaStore();
     expect((await planned(ops, CHECK)).assumptions).not.toContainEqual(UNREAD);
     expect((await planned(ops)).assumptions).toContainEqual(UNREAD);

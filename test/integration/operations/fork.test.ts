@@ -170,7 +170,8 @@ describe('a second forked log, with one side recorded only in the MetaStore copy
     const chain = await cluster.client({ logId: SECOND }).create({ clusterId: CLUSTER_ID, servers });
     await copy.compareAndSet(SECOND, undefined, chain);
     hidden = [...first, ...spare.slice(0, 3)].sort();
-    // The visible side comes first and checks the spare servers, so only the fork of the first log puts it in doubt.
+    // The visible side is created first and checks the spare servers. The only reason to doubt it is therefore that the
+    // first log has forked.
     const seen = [...others, ...spare.slice(3)];
     await extended(cluster.metaStore, first, { on: seen, text: 'seen', log: SECOND });
     await extended(copy, seen, { on: spare.slice(0, 3), text: 'hidden', log: SECOND });
@@ -208,7 +209,7 @@ describe('a second forked log, with one side recorded only in the MetaStore copy
   });
 });
 
-it('proves another log when too few servers are unreachable to host a loglet', async () => {
+it('proves the chain of another log when the unreachable servers are too few to host a loglet', async () => {
   const servers = [...places.first, ...places.others];
   await cluster.client({ logId: logId('2') }).create({ clusterId: CLUSTER_ID, servers });
   for (const id of places.spare.slice(0, 2)) cluster.server(id).kill();

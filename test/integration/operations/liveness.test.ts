@@ -37,7 +37,7 @@ async function rebuildAcceptingLoss(operations: Cluster) {
 }
 
 describe('accepting the loss of servers', () => {
-  it('is refused, before the fence, while other servers can reach them', async () => {
+  it('is refused before any fence is raised if other servers can still reach them', async () => {
     await expect(rebuildAcceptingLoss(cutOffFrom(['s2', 's3']))).rejects.toMatchObject({
       code: 'E_SERVER_ALIVE',
       context: { servers: ['s2', 's3'] },
@@ -45,7 +45,7 @@ describe('accepting the loss of servers', () => {
     expect((await cluster.server('s1').status()).generation?.number).toBe(1);
   });
 
-  it('is refused when they reject the credentials, even if no server can be asked about them', async () => {
+  it('is refused when they reject the credentials, even if no other server can confirm that they are running', async () => {
     const nodeset = (await cluster.metaStore.get(LOG))?.segments[0]?.nodeset ?? [];
     const denied = cutOffFrom([...cluster.servers.keys()], 'denied');
     await expect(assertNotAlive(denied, nodeset)).rejects.toMatchObject({ code: 'E_SERVER_ALIVE' });

@@ -162,7 +162,7 @@ describe('admit', () => {
     expect(await admitPlan(ops, 's1')).toMatchObject({ decision: 'refuse' });
   });
 
-  it('admits the first store if the repository directory is missing, but not if it is empty and may be unmounted', async () => {
+  it('admits the first store if the repository directory is missing, but not if it is empty, as an unmounted one would be', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-admit-'));
     const url = `file://${join(dir, 'backups')}`;
     const repository = await openFileRepository(url, { create: false });
@@ -212,7 +212,7 @@ describe('retire', () => {
     { retired: true, verdict: 'proven' },
     { retired: false, verdict: 'unproven' },
   ])(
-    'leaves a rebuild $verdict when the server and one other are down (retired: $retired)',
+    'makes a rebuild $verdict when the server and one other server are down (retired: $retired)',
     async ({ retired, verdict }) => {
       const rules = [{ durability: { kind: 'all' }, minNodesetSize: 2, minZones: 0 }] as const;
       const cluster = await withoutLast({ nextRules: rules });

@@ -47,7 +47,7 @@ describe('servers that are running and cannot be examined', () => {
     ['CREDENTIALS_REFUSED', failure('denied')],
     ['TLS_FAILED', failure('denied', expired)],
     ['SERVER_UNREACHABLE_FROM_HERE', failure('unavailable')],
-  ])('are reported as %s only, with an unknown tail', async (code, error) => {
+  ])('cause only the finding %s, and the tail is reported as unknown', async (code, error) => {
     const assessment = await assess(failingFor(MEMBERS, error));
     expect(problems(assessment)).toEqual([code]);
     expect(String(assessment.next?.command)).toBe('vlog-dr doctor');
@@ -135,7 +135,7 @@ describe('an etcd', () => {
     expect(problems(assessment)).toEqual(['METASTORE_SPLIT']);
   });
 
-  it('is not reported as missing a member that was removed from it', async () => {
+  it('gets a finding about the configuration when a configured member is no longer in its member list', async () => {
     const removed = { id: 'm3', endpoint: 'http://m3', state: 'unreachable', isMember: false } as const;
     const { findings } = await withMembers({ health: 'degraded', members: [member('m1', '7'), removed] });
     expect(findings[0]?.message).toMatch(/^The configuration names m3, but etcd's member list has only m1\./);

@@ -87,7 +87,7 @@ describe('seal', () => {
     expect(plan.problems.join(' ')).toContain('Start more servers first');
   });
 
-  it('needs consent without a seal quorum, records the loss, and the next loglet starts at that position', async () => {
+  it('needs consent without a seal quorum, and records the loss at the position where the next loglet starts', async () => {
     const cluster = await beyondQuorum();
     const ops = operationsOn(cluster);
     const refused = await sealPlan(ops);
@@ -104,7 +104,7 @@ describe('seal', () => {
     expect(await texts(cluster.client())).toEqual(['a', 'b', 'late']);
   });
 
-  it('records the position that the plan showed when the survivor is behind the trim point', async () => {
+  it('records the loss at the planned position when the survivor is behind the trim point', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' } });
     const client = cluster.client();
     await client.append(payloads('a'));
@@ -122,7 +122,7 @@ describe('seal', () => {
     expect({ shown: plan.tail, recorded: lossFrom }).toEqual({ shown: 3n, recorded: 3n });
   });
 
-  it('rejects the plan rather than lose more than was accepted when a survivor has become unreachable', async () => {
+  it('rejects the plan when a survivor has become unreachable and more entries would be lost than were accepted', async () => {
     const cluster = await TestCluster.start({ durability: { kind: 'majority' }, nodesetSize: 5 });
     const sequencer = await cluster.sequencer();
     const [behind, ahead, ...lost] = (await cluster.members()).filter((member) => member !== sequencer);
@@ -196,7 +196,7 @@ describe.each([
   { name: 'beyond quorum, loss accepted', start: beyondQuorum, consent: LOSS },
 ])('a seal that is killed and resumed ($name)', ({ start, consent }) => {
   it.each([false, true])(
-    'ends in the same state whichever call it is killed at (the last call took effect: %s)',
+    'ends in the same state when killed at any call (the last call took effect: %s)',
     async (happens) => {
       const story = {
         start,

@@ -117,7 +117,7 @@ describe('a copy', () => {
     expect(second.problems.filter((one) => one.weighs === 'loss')).toMatchObject([{ code: 'SEGMENT_LOST' }]);
   });
 
-  it('with an entry that only an unreachable server may still hold intact is a risk, not a loss', async () => {
+  it('with a damaged entry is a risk, not a loss, if an unreachable server may hold the entry intact', async () => {
     const cluster = await grown();
     const { segment, servers } = await segmentOf(cluster, 1);
     const [silent, ...others] = servers;
@@ -263,7 +263,7 @@ describe('the chain', () => {
     expect((await assess(operationsOn(cluster))).next).toBeNull();
   });
 
-  it('records an accepted loss, which then becomes a note, while a later loss is reported as new', async () => {
+  it('records an accepted loss, which is then only a note, and a later loss is still reported', async () => {
     const cluster = await grown();
     const ops = operationsOn(cluster);
     const { segment, servers } = await segmentOf(cluster, 1);
@@ -324,7 +324,7 @@ describe('the chain', () => {
 });
 
 describe('backups', () => {
-  it('are reported when a snapshot differs from the chain that a loglet was created from', async () => {
+  it('are reported as a problem when a snapshot differs from the chain that a loglet was created from', async () => {
     const cluster = await grown({ snapshots: 'required' });
     const { segment, servers } = await segmentOf(cluster, 2);
     for (const server of servers) {

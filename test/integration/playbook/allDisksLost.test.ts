@@ -4,7 +4,7 @@ import { CliSandbox } from '../../support/cli.ts';
 
 const SERVERS = ['s1', 's2', 's3'];
 
-test('after the loss of all disks, guide proposes the playbook that checks the restore point and leads to the restore', async () => {
+test('after all disks are lost, guide proposes a playbook that lists the restore point and refers to cluster-lost', async () => {
   const sandbox = await CliSandbox.up('--servers', String(SERVERS.length), '--repo', 'file:///REPO');
   try {
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '20');
@@ -21,7 +21,7 @@ test('after the loss of all disks, guide proposes the playbook that checks the r
     await writeFile(answers, JSON.stringify({ schemaVersion: 1, playbook, answers: { disks: 'gone' } }));
     const ran = await sandbox.run(['playbook', 'run', playbook, '--answers', answers, '--yes', '--no-input']);
     const output = `${ran.stdout}${ran.stderr}`;
-    // The logs are not restored yet, so the run must not end as if all were well.
+    // The logs are not restored yet, so the run must not exit with 0.
     expect(ran.code, output).toBe(3);
     expect(output).toContain('before-the-loss');
     expect(output.replace(/\s+/g, ' ')).toContain('vlog-dr playbook run cluster-lost');

@@ -15,9 +15,9 @@ afterEach(() => sandbox.down());
 const playsAll = process.env.FAULTS_ALL === '1';
 
 /**
- * One run is killed repeatedly with SIGKILL. It is killed either after a few journal records (its own, or those of a
- * command that it is applying) or after a few steps. If a process made no progress, the next one may write more records
- * before it is killed.
+ * One run is killed repeatedly with SIGKILL, either after a few steps or after a few journal records. The records may
+ * be the run's own or those of a command that it is applying. If a process made no progress, the next one may write
+ * more records before it is killed.
  */
 describe.each(
   CASES.filter((one) => (one.always || playsAll) && (one.needs === undefined || needs(one.needs))),

@@ -2,8 +2,8 @@ import { rename, writeFile } from 'node:fs/promises';
 import type { CliSandbox } from '../../support/cli.ts';
 
 /**
- * A command line in which each `LAST` stands for a member of the last loglet, or a function for what no single command
- * can do.
+ * Either a command line, in which each `LAST` stands for a member of the last loglet, or a function if no single
+ * command can perform the action.
  */
 type Making = readonly string[] | ((sandbox: CliSandbox, last: readonly string[]) => Promise<unknown>);
 

@@ -31,8 +31,8 @@ const lastNodeset = async () => {
 // This timeout only guards against a hang. The tests should take much less time.
 vi.setConfig({ testTimeout: 900_000 });
 
-describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => {
-  it('recovers a lost MetaStore with `guide` alone, using help, a mistyped name, Ctrl-C and resume', async () => {
+describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () => {
+  it('recovers a lost MetaStore with `guide` alone, after reading the help, mistyping a name, pressing Ctrl-C and resuming', async () => {
     sandbox = await CliSandbox.up();
     await load();
     await sandbox.must(0, 'sandbox', 'lose-metastore');
@@ -63,7 +63,7 @@ describeWith('tmux', 'a person at a terminal of 80 columns and 24 lines', () => 
     expect(await terminal.shows(/^exit \d+$/m)).toContain('exit 0');
     expect(await terminal.text()).toContain('The cluster is healthy again.');
     expect(wide(await terminal.text())).toEqual([]);
-    // The playbook says what comes next, so the commands that it runs must not.
+    // The playbook tells the user the next step, so the commands that it runs must not print their own `Next:` lines.
     expect(await terminal.text()).not.toContain('Next:');
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   });

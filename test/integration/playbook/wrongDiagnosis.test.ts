@@ -15,8 +15,8 @@ interface Disaster {
   /** Playbooks for planned work that are allowed to run in this state. */
   readonly planned?: readonly string[];
   /**
-   * The wrong playbooks to try, for cases in which each observation takes seconds. By default all native playbooks are
-   * candidates, and those of other drivers too if nothing is wrong.
+   * Limits the wrong playbooks to try, for cases in which each observation takes seconds. By default, all native
+   * playbooks are candidates. If the cluster is healthy, the playbooks of other drivers are candidates too.
    */
   readonly tempting?: readonly string[];
 }

@@ -14,7 +14,7 @@ import { collect } from '../../support/snapshots.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-describeWith('s3', 'what protects objects in a real S3 server', () => {
+describeWith('s3', 'object protection in a real S3 server', () => {
   let s3: S3;
   let options: S3Options;
   beforeAll(async () => {
@@ -94,7 +94,7 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
   test('a locked object can be deleted only after its retention period', async () => {
     const repository = await damagedRepository();
     await expect(repository.delete('c')).rejects.toMatchObject({ failure: 'denied' });
-    // With no days left, the same bucket looks as it will after the period.
+    // A retention of zero days simulates the same bucket after the retention period has ended.
     const later = await openS3Repository(repository.url, {
       ...options,
       retention: { ...retention, days: 0 },
@@ -141,10 +141,10 @@ describeWith('s3', 'what protects objects in a real S3 server', () => {
 });
 
 test.each([
-  ['says nothing of it', {}, 1],
+  ['reports no encryption', {}, 1],
   ['used another algorithm', { ServerSideEncryption: 'AES256' }, 1],
   ['used another key', { ServerSideEncryption: 'aws:kms', SSEKMSKeyId: 'arn:x/other' }, 1],
-  ['did as it was asked', { ServerSideEncryption: 'aws:kms', SSEKMSKeyId: 'arn:x/mine' }, 0],
+  ['used the requested key', { ServerSideEncryption: 'aws:kms', SSEKMSKeyId: 'arn:x/mine' }, 0],
 ] as const)('checks the encryption of an object when the server %s', (_, head, problems) => {
   expect(encryptionProblems({ algorithm: 'aws:kms', kmsKeyId: 'mine' }, head)).toHaveLength(problems);
 });

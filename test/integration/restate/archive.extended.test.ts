@@ -107,7 +107,7 @@ test('the archive equals the logs after reconfigurations, a dead node, a killed 
 });
 
 test.runIf(hasSnapshots)(
-  'a trim while no follower runs is a gap, which a new base closes and a prune removes',
+  'a trim while no follower runs leaves a gap, the follower starts a new history, and a prune removes the old one',
   async () => {
     const load = sandbox.startLoad();
     await sandbox.until(load, 20);

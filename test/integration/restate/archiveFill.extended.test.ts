@@ -18,7 +18,7 @@ interface Plan {
   }[];
 }
 
-test('a recovery takes the records that only the lost nodes had from the archive', async () => {
+test('a recovery uses the archive to restore records that only the lost nodes held', async () => {
   const follower = new DataFollowerProcess(sandbox.cli.file('vlog-dr.yaml'));
   try {
     await follower.until('base');

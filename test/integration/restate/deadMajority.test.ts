@@ -110,7 +110,7 @@ async function backToTwoCopies(dead: readonly string[]): Promise<void> {
     '--yes',
     '--no-input',
   );
-  // If a partition still has only one copy, only the output of the nodes explains why.
+  // Collect the output of the nodes, because nothing else can explain why a partition still has only one copy.
   const why = [
     led.stdout,
     led.stderr,

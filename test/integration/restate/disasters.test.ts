@@ -21,7 +21,7 @@ afterEach(async ({ task }) => {
 interface Strike {
   readonly on?: 'builtin' | 'etcd';
   readonly strike: (sandbox: RestateSandbox) => Promise<unknown>;
-  /** Afterwards no node has the registers in its cache. */
+  /** Whether the disaster leaves no node with the registers in its cache. */
   readonly forgets?: true;
 }
 
@@ -103,7 +103,7 @@ test(`the bank passes its check after each of ${DISASTERS} random disasters on o
   expect(await sandbox.panics()).toEqual([]);
 });
 
-/** Recovers as an operator would who passes every consent flag that the plan asks for. */
+/** Recovers the cluster as an operator would, passing every consent flag that the plan asks for. */
 async function recover({ cli }: RestateSandbox, flags: readonly string[]) {
   const rebuild = ['rebuild-metastore', ...flags, '--json'];
   const { needs, verdict, problems } = JSON.parse((await cli.run(rebuild)).stdout) as Plan;

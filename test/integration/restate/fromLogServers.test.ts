@@ -18,8 +18,9 @@ interface Plan {
 /**
  * Creates several segments with payments, and one empty segment.
  *
- * No payment is in flight during a seal. If the test and Restate sealed at the same time, the loser would complete an
- * in-flight record beyond the end of the segment, and nothing would record that it lost the race.
+ * No payment is in flight during a seal. If the test and Restate sealed at the same time, the losing seal would
+ * complete an in-flight record beyond the end of the segment. There would then be no evidence that this seal had lost
+ * the race.
  */
 async function fill(cluster: RestateSandbox): Promise<Chains> {
   for (let turn = 0; turn < 3; turn += 1) {

@@ -30,7 +30,7 @@ async function add(more: number): Promise<void> {
 
 /**
  * Creates chains with an empty segment, and with a loglet whose end the node `down` has never learned. That node stays
- * down, because it would be told the end if it restarted.
+ * down, because it would learn the end if it restarted.
  */
 async function fill(down: string): Promise<{ truth: Chains; leftOpen: Segment | undefined }> {
   await add(30);
@@ -68,7 +68,8 @@ test('the chains are rebuilt despite a lost log-server, an empty segment and a l
   const accepted = [...sandbox.state.logs, 'cluster'].flatMap((what) => ['--accept-unproven', what]);
   const known = [...rebuild, '--node', `${lost}=${ids.get(lost)}`, ...accepted];
   const plan = await sandbox.cli.json<Plan>(3, ...known);
-  // A log-server persists the tail it was told every ten seconds, so timing decides whether the ends can be proven.
+  // A log-server persists the last reported tail only every ten seconds, so timing decides whether the ends can be
+  // proven.
   expect(plan.verdict).not.toBe('contradiction');
   expect(plan.logs.flatMap(({ dropped }) => dropped.map(({ because }) => because))).toContain('empty');
   expectContinued(await sandbox.chains(), truth);

@@ -7,10 +7,10 @@ import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes
 import { eventually, type RestateSandbox } from '../../support/restate.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
-/** `SEED` draws other moments. `VLOG_DR_RESTATE_SERVER` selects another version of Restate. */
+/** Set `SEED` to restore to different random times. `VLOG_DR_RESTATE_SERVER` selects another version of Restate. */
 const SEED = Number(process.env.SEED ?? 1);
 const NODE_COUNTS = [1, 2, 1, 4, 2];
-/** The journal record after which one of the restores is killed, and then resumed. */
+/** One of the restores is killed after this journal record, and is then resumed. */
 const KILL_AT_RECORD = 12;
 
 let sandbox: RestateSandbox | undefined;
@@ -28,7 +28,7 @@ interface Restored {
 }
 
 describeWith('s3', 'after every node and disk is lost under load', () => {
-  test('the bank is restored to five drawn moments, on other numbers of nodes', async () => {
+  test('the bank is restored to five random points in time, each time onto a cluster of a different size than the original', async () => {
     const begun = await upWithSnapshots({ inBucket: true });
     sandbox = begun;
     const { cli, bank } = begun;
@@ -87,7 +87,7 @@ describeWith('s3', 'after every node and disk is lost under load', () => {
       fingerprints.add(restored.fingerprint);
       if (round % 2 === 0) expect(restored.at).toBe(wanted);
       else expect([restored.verdict, restored.at <= wanted]).toEqual(['proven', true]);
-      // A proven cut may include work between its own time and the wanted one.
+      // A proven cut may include work that began after the cut's own time but no later than the requested time.
       bank.ledger.payments = bank.ledger.payments.map((payment) =>
         payment.begunAt > restored.at && payment.begunAt <= wanted
           ? { ...payment, begunAt: restored.at }

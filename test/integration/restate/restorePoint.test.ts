@@ -34,7 +34,7 @@ test(
   TIMEOUT_MS,
 );
 
-test('partitions replay the records that only one copy holds when the other two predate the point', async () => {
+test('partitions replay the records from one volume copy when the other two copies are older than the restore point', async () => {
   sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO', '--logs', '5');
   const { cli, state } = sandbox;
   const volumes = openVolumes({ dir: cli.dir, state }, realClock);
@@ -67,7 +67,7 @@ test('the next command warns about a restore point that was interrupted and neve
   expect((await cli.must(0, 'backup')).stderr).not.toContain(next);
 });
 
-describeWith('s3', 'with snapshots of partitions, and logs that were trimmed up to them', () => {
+describeWith('s3', 'when the logs were trimmed up to the partition snapshots', () => {
   test(
     'partitions start from snapshots taken before the point, not from newer ones',
     async () => {

@@ -12,7 +12,10 @@ import { eventually, RestateSandbox } from '../../support/restate.ts';
 
 type Result = RegistersPlan & ApplicationResult & { results: { writable: boolean; detail?: string }[] };
 
-/** The survivor's log has a hole. Partition 0 moved away after the hole, partition 1 stayed, and partition 2 moved away before it. */
+/**
+ * The survivor's logs have a hole. Partition 0 moved off the survivor after the hole, partition 1 stayed on it, and
+ * partition 2 moved off it before the hole.
+ */
 const [MOVED_AWAY, KEPT, ROLLED_BACK] = [0, 1, 2];
 const LOST = ['n2', 'n3'];
 /** The number of the journal record that ends the step `inspection: hold the logs`. */
@@ -31,7 +34,7 @@ async function place(sandbox: RestateSandbox, partition: number, names: string[]
     '--freeze',
     'test',
   ];
-  // The cluster controller refuses this until its scheduler has started.
+  // The cluster controller refuses to set a placement until its scheduler has started.
   await eventually(`a placement for partition ${partition}`, () =>
     restatectl(sandbox.address('n2'), ...set).then(
       () => true,
@@ -121,7 +124,7 @@ test('the application works after partitions are rolled back to different moment
   const command = ['rebuild-metastore', '--without-silent'];
   const plan = await cli.json<Result>(3, ...command);
 
-  // The first run dies while the logs are held, and a second run starts from there.
+  // The first run is killed while the logs are held, and a second run starts from that state.
   const apply = [...command, ...plan.needs.flatMap((flag) => flag.split(' ')), '--apply', '--yes'];
   const killed = await cli.run(apply, { killAtRecord: LOGS_HELD });
   expect(killed.signal, killed.stderr).toBe('SIGKILL');
@@ -143,7 +146,8 @@ test('the application works after partitions are rolled back to different moment
     expect.objectContaining({ service: 'account', key: customer, handler: 'pay' }),
   );
   expect(Number(done.logs[ROLLED_BACK]?.fillers?.count)).toBeGreaterThan(0);
-  // The old state of the partition that had moved away was past the hole, so the log ends later than was first planned.
+  // The survivor's old state of the partition that moved away is already past the hole. The log therefore ends later
+  // than in the first plan.
   const end = ({ logs }: Result) => Number(logs[MOVED_AWAY]?.loss.lost[0]?.from);
   expect(end(done)).toBeGreaterThan(end(plan));
   expect(await readPolicies(sandbox, KEPT)).toEqual(policies);

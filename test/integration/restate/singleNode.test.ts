@@ -147,7 +147,7 @@ test('a restore point is refused while the node trims its log without snapshots'
   expect(JSON.parse((await run(0, 'restore-point', 'list', '--json')).stdout).points).toEqual([]);
 });
 
-test('a point is restored with the advised setting, even with one database for each partition', async () => {
+test('a restore point is restored once the durability mode is set as advised, even with one database per partition', async () => {
   await processControl.stop(node, 'in order');
   await configure('durability-mode = "balanced"');
   await processControl.start(node);

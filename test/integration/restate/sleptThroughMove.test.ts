@@ -10,7 +10,7 @@ shareSandbox(['etcd', '--logs', '1'], (begun) => {
   sandbox = begun;
 });
 
-test('no node panics when a survivor missed a partition move and writes a conflicting one to the empty store', async () => {
+test('no node panics when a survivor missed a partition move and writes a conflicting replica set to the empty store', async () => {
   const { cli, cluster } = sandbox;
   await sandbox.until(sandbox.startLoad(), 20);
   await sandbox.applied();
@@ -22,7 +22,8 @@ test('no node panics when a survivor missed a partition move and writes a confli
   const follower = named((id) => id !== leader?.id && currentReplicaSet.includes(id));
   const third = named((id) => !currentReplicaSet.includes(id));
   await cli.must(0, 'sandbox', 'pause', sleeper);
-  // The restart closes their connections to the paused node, which would otherwise learn of the move when it resumes.
+  // Restart the other nodes to close their connections to the paused node. Otherwise it would learn of the move when it
+  // resumes.
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'start', follower, third);
   await eventually(`the partition without ${sleeper}`, async () => {

@@ -132,7 +132,7 @@ describe('the client of a MetaStore server', () => {
       what: 'a stream',
       sound: () => `${toJson({ chain })}\n${toJson({ end: true })}\n`,
     },
-  ])('throws no unexpected error for $what that is damaged', async ({ what, sound }) => {
+  ])('throws no unexpected error when $what is damaged', async ({ what, sound }) => {
     const one = new HttpMetaStore({ url, requestTimeoutMs: 10_000 });
     const damaged = what === 'a stream' ? damagedLines(sound()) : damagedJson(sound());
     await lyingAbout(damaged, 'application/json', async () => {

@@ -40,8 +40,8 @@ async function given(repository: SignedRepository, name: string): Promise<string
 }
 
 /**
- * The number of rounds for which one reader is reused. This checks that names it has cached cannot be used for a later
- * forgery.
+ * The number of rounds for which one reader is reused. The reuse checks that a later forgery cannot exploit the names
+ * that the reader has cached.
  */
 const OPENED_EVERY = 50;
 const SIGNERS = [OLD, STRANGER] as const;
@@ -111,8 +111,8 @@ test(`none of ${CASES} forgeries is accepted: added objects are ignored, and rep
     const content = await forgedContent(keyOf(name), random);
     if (round % OPENED_EVERY === 0) {
       repository = reader(copy, random.below(10) > 0);
-      // Listing loads the record of what the old keys signed. Without it fewer objects would be trusted, which a
-      // different test covers.
+      // Listing the repository loads the record of the objects that the old keys signed. Without that record the reader
+      // would trust fewer objects. A different test covers that case.
       await collect(repository.list(''));
     }
     await copy.put(name, content);

@@ -45,7 +45,7 @@ function lookedAt(run: RunRecord, recovery: Recovery, plan: RebuildPlan): number
   return recovery.fencedAt ?? (recovery.fencedPlan && fenced?.fencedAt) ?? recovery.plannedAt;
 }
 
-/** Problems which mean that it is unknown what followed the last loglet found. */
+/** With any of these problems, the plan cannot tell what followed the last loglet that it found. */
 const OPEN_ENDED = new Set([
   'successor may exist',
   'successor undecided',

@@ -3,9 +3,9 @@ import { appliedTo, isGivenUp, recordedLosses, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * Every acknowledged entry that no disk held when a plan was made lies within the loss reported by that plan or by an
- * earlier applied plan. An earlier plan counts because its operator accepted the loss, and other entries may have taken
- * those positions since.
+ * If no disk held an acknowledged entry when a plan was made, that plan or an earlier applied plan must report the
+ * entry as lost. An earlier plan counts because its operator accepted the loss, and other entries may have taken those
+ * positions since.
  */
 export const lossIsWithinThePlan: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
@@ -22,8 +22,8 @@ export const lossIsWithinThePlan: Checker = function* (run): Iterable<Violation>
         if (run.content.get(logId)?.get(entry.position) === entry.payload) continue;
         const destroyedAt = run.world.destroyedAt(entry.logletId, entry.position);
         if (destroyedAt === undefined || destroyedAt > at) continue;
-        // The entry was trimmed, and some disk had kept it. The plan reports the trim, and does not count trimmed
-        // entries as lost.
+        // The entry had been trimmed, although a disk still held it until it was destroyed. The plan reports the trim,
+        // and does not count trimmed entries as lost.
         if (oracle.wasTrimmed(entry.logletId, entry.position, at)) continue;
         yield {
           invariant:

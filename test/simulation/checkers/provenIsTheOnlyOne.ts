@@ -26,7 +26,10 @@ export const provenIsTheOnlyOne: Checker = function* (run): Iterable<Violation> 
   }
 };
 
-/** Counts the logs with only one possible chain and, by circumstance, how many of them a plan still failed to prove. */
+/**
+ * Counts the logs that have only one possible chain. Also counts those that a plan still failed to prove, grouped by
+ * circumstance.
+ */
 export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCautious'> {
   const one = judgedIn(run).filter(({ possible }) => possible.kind === 'one chain');
   const overCautious: Record<string, number> = {};
@@ -36,8 +39,8 @@ export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCau
 }
 
 /**
- * The enumeration assumes that a required repository is up to date. The product doubts this if a cache names a loglet
- * that the repository lacks.
+ * The enumeration assumes that a required repository is up to date. The product does not assume this if a cache names a
+ * loglet that the repository lacks.
  */
 function circumstanceOf({ log, observation: { servers, chains } }: Judged): string {
   if (servers.every(({ answer }) => answer.kind === 'answered')) return 'all servers answer';

@@ -131,8 +131,8 @@ export class Oracle {
     this.acked.push({ logId, position, payload, at, ...(from && { logletId: from.logletId }) });
     const tail = this.#ackedTail.get(logId) ?? 0n;
     if (position >= tail) this.#ackedTail.set(logId, position + 1n);
-    // A position that was determined but not yet acknowledged may be trimmed. A position that did not exist yet may
-    // not.
+    // A trim may remove a position that was determined but not yet acknowledged. It must not remove a position that did
+    // not exist yet.
     if (from !== undefined && position < from.trimPoint)
       this.violate(
         '9 nothing is born trimmed',

@@ -109,7 +109,10 @@ export function logServerSeenBy(
   };
 }
 
-/** Records which seals were confirmed to the process, because it must complete exactly those copies. */
+/**
+ * Records which servers confirmed the seal to the process, because the process must complete exactly the copies on
+ * those servers.
+ */
 async function noted(
   sealing: Promise<SealedLoglet[]>,
   from: SimProcess,
@@ -127,8 +130,8 @@ async function noted(
 }
 
 /**
- * Records a failure to inspect, read or repair a copy. Such a failure excuses the process, which reports the problem
- * itself.
+ * Records a failure to inspect, read or repair a copy. After such a failure the process is not required to complete the
+ * copies, because it reports the problem itself.
  */
 async function troubling<T extends object>(
   calling: Promise<T>,

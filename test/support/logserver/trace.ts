@@ -27,7 +27,8 @@ export function readTrace(text: string): Trace {
     if (name === 'openat' && args.includes('data.mdb"')) {
       const opened = / = (\d+)$/.exec(args)?.[1] ?? '';
       if (args.includes('O_DSYNC')) durable.add(opened);
-      // A descriptor opened for appending only grows the file with zeros that nothing refers to.
+      // Ignore descriptors that are opened for appending. They are used only to extend the file with unreferenced
+      // zeros.
       else if (!args.includes('O_APPEND')) data.add(opened);
     } else if (name === 'fdatasync' && data.has(fd) && dirty === 'written') dirty = 'flushed';
     else if (name.includes('write') && durable.has(fd)) {

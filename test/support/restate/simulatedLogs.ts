@@ -38,7 +38,7 @@ export class SimulatedLogs {
   readonly frozen = new Set<number>();
   readonly disabled = new Set<number>();
   now = 1_700_000_000_000;
-  /** Timeouts pass twenty times faster than they claim, and do not advance `now`. */
+  /** Sleeps take a twentieth of the requested time, and do not advance `now`. */
   readonly clock: Clock = { now: () => this.now, sleep: (ms, signal) => realClock.sleep(ms / 20, signal) };
   readonly #chains = new Map<number, Segment[]>();
   readonly #loglets = new Map<bigint, SimulatedLoglet>();

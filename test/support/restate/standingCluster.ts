@@ -11,7 +11,7 @@ import { copy, FINGERPRINT, node, REPLICATION, segment } from './evidence.ts';
 export interface Standing {
   /** The records that each node holds of the only loglet. A node that is not listed here is unreachable. */
   readonly held: Readonly<Record<number, readonly DigestRange[]>>;
-  /** Exclusive. */
+  /** The exclusive end of the loglet. */
   readonly tail: bigint;
   /** The state of the loglet on every node. It is not reflected in the chain. */
   readonly state?: 'open' | 'sealed';

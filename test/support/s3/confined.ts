@@ -30,8 +30,8 @@ export class Daemon {
   /** The daemon's output is written to `dir`, which is a path on the host. */
   constructor(packages: GatewayPackages, dir: string, command: readonly [string, ...string[]]) {
     const output = openSync(join(dir, `${command[0]}.out`), 'w');
-    // The kernel kills the daemon when this process ends, however that happens: an interrupted or killed test run
-    // leaves nothing behind, and nothing has to be looked for by name.
+    // The kernel kills the daemon when this process ends for any reason. An interrupted or killed test run therefore
+    // leaves no daemon behind, and no cleanup has to find processes by name.
     const args = ['--pdeathsig', 'KILL', ...enter(packages), ...command];
     this.#child = spawn('setpriv', args, { stdio: ['ignore', output, output] });
     closeSync(output);
