@@ -209,8 +209,8 @@ export function rewrittenSegments(before: Chain, after: Chain): number[] {
   return before.segments
     .filter((segment) => {
       const now = later.get(segment.index);
-      // The segment must have been trimmed away. If it was the last one, a version between the two chains gave it its
-      // end.
+      // A segment that the later chain lacks must have been trimmed. If it was the last segment of the earlier chain,
+      // it ended in some version between the two chains.
       if (now === undefined)
         return segment.index >= first || (segment.end ?? segment.start) > after.trimPoint;
       const isEndUnchanged = segment.end === undefined || segment.end === now.end;

@@ -21,7 +21,10 @@ export interface NonWitness {
 
 interface CoverageInput {
   readonly servers: readonly ObservedServer[];
-  /** Stores shown to be as old as L: named by L, or by an installed loglet of lower or equal index. */
+  /**
+   * Stores that are proven to be at least as old as L, because L or an installed loglet of lower or equal index names
+   * them.
+   */
   readonly oldStores: Pick<ReadonlySet<StoreId>, 'has'>;
   /** The stores that L's `retired` lists. */
   readonly retired: ReadonlySet<StoreId>;

@@ -190,7 +190,7 @@ function anyOfProblems(quorums: readonly (readonly ServerId[])[], members: Reado
   return problems;
 }
 
-/** `majority on at least 3 servers in 2 zones` */
+/** Formats a successor rule, such as `majority on at least 3 servers in 2 zones`. */
 export function describeRule({ durability, minNodesetSize, minZones }: SuccessorRule): string {
   const zones = minZones > 1 ? ` in ${minZones} zones` : '';
   return `${describeDurability(durability)} on at least ${minNodesetSize} servers${zones}`;

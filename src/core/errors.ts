@@ -69,8 +69,8 @@ export class PortError extends Error {
 }
 
 /**
- * The running version of the engine does not offer this call. It is a `notFound` for callers that can do without the
- * call.
+ * The running version of the engine does not offer this call. The error's kind is `notFound`, so callers that can do
+ * without the call need no special case.
  */
 export class NotOffered extends PortError {
   constructor(details: { subject: string; message: string }) {

@@ -23,7 +23,10 @@ function splitName(name: string): string[] {
 /** A list with more names and ranges than this is cut short and shown with a count. */
 const MOST_PIECES = 8;
 
-/** `log 7`; `logs 1–60`; `logs 1–3, 7 and orders`; `214 logs (1, 3, 5, 7, 9, 11, 13, 15, …)`. */
+/**
+ * Formats log names for a sentence: `log 7`; `logs 1–60`; `logs 1–3, 7 and orders`; `214 logs (1, 3, 5, 7, 9, 11, 13,
+ * 15, …)`.
+ */
 export function logsText(logs: readonly string[]): string {
   const ids = [...new Set(logs)].sort(byName);
   const pieces = toRanges(ids);
@@ -33,7 +36,7 @@ export function logsText(logs: readonly string[]): string {
   return `logs ${listed(pieces)}`;
 }
 
-/** `s1, s2 and s3`. */
+/** Joins names for a sentence, such as `s1, s2 and s3`. */
 export function listed(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;

@@ -146,8 +146,8 @@ export function lossesUntilUnsealable(
 
 /**
  * Returns the smallest number of candidates that must be added to `have` to meet every requirement. Requirements are
- * nested partitions (servers in zones in regions), so it is optimal to greedily take the candidate that helps the most
- * unmet ones.
+ * nested partitions (servers in zones in regions), so a greedy choice is optimal: always take the candidate that helps
+ * the most unmet requirements.
  */
 function additionsToMeet(
   requirements: readonly Requirement[],
@@ -199,8 +199,8 @@ export function setsThatWouldSeal(system: QuorumSystem, responders: ReadonlySet<
 }
 
 /**
- * Returns the sets of servers that, together with `alive`, contain so many whole groups that fewer than `need` groups
- * remain.
+ * Returns the sets of servers that break a requirement when added to `alive`. A requirement is broken if fewer than
+ * `need` of its groups have a member outside the combined set.
  */
 function waysToBreak({ need, groups }: Requirement, alive: Mask): Mask[] {
   const missing = groups.map((group) => group & ~alive).filter((rest) => rest !== 0n);

@@ -69,7 +69,10 @@ const ALPHABET = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 const TIME_LENGTH = 10;
 const OWNER_LENGTH = 12;
 const TRY_LENGTH = 4;
-/** Each retry means that a disk was lost while the entries were being written. */
+/**
+ * The limit on attempts to restore a log. A retry is needed only if a disk was lost while the entries were being
+ * written.
+ */
 export const MOST_TRIES = 32;
 
 /**

@@ -62,7 +62,7 @@ type TailInference =
       readonly tail: Position;
       /** P: below it every position is on a commit quorum. [P, T) was stored and may have been acknowledged. */
       readonly committed: Position;
-      /** Whether the responders can hold a commit quorum of the repaired tail themselves. */
+      /** Whether the responders contain a commit quorum, so that a repair can make the tail durable on them alone. */
       readonly repairable: boolean;
       readonly contradiction?: Contradiction;
     };
@@ -75,8 +75,8 @@ export interface Contradiction {
   /** The members that hold the whole range. */
   readonly heldBy: readonly ServerId[];
   /**
-   * The members that lack the range. If they were unreachable, the tail would lie above it. Empty if there is no such
-   * set.
+   * A set of members that lack the range, chosen so that the tail would lie above the range if they were unreachable.
+   * Empty if there is no such set.
    */
   readonly lackedBy: readonly ServerId[];
 }
@@ -110,9 +110,9 @@ export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]
 }
 
 /**
- * Raises the tail of each open copy to the least that it will report once sealed. Open copies are queried at different
- * moments, so an entry that one knows to be committed may have reached another after that one answered. This is not a
- * contradiction. If a copy has really lost the entry, that shows once it is sealed and its tail is fixed.
+ * Raises the tail of each open copy to the lowest value that the copy can report once it is sealed. Open copies are
+ * queried at different moments, so a committed entry may have reached a copy only after that copy answered. This is not
+ * a contradiction. If a copy has really lost the entry, the loss shows once the copy is sealed and its tail is fixed.
  */
 export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
   const known = answers.map(({ knownCommitted }) => knownCommitted).reduce(largest, 0n);
@@ -148,9 +148,11 @@ export function tailAcceptingLoss(loglet: LogletShape, responders: readonly Tail
 }
 
 /**
- * Where a log continues after an accepted loss; every plan and every apply takes it from here. `reached` is how far the surviving
- * copies go. The log never continues below a trim point or the end of a backup, because those positions were acknowledged: entries
- * that were appended there again would be trimmed already, or would differ from the backup.
+ * Returns the position at which a log continues after an accepted loss. Both planning and applying use this function.
+ * `reached` is how far the surviving copies go.
+ *
+ * The log never continues below a trim point or the end of a backup, because those positions were acknowledged. New
+ * entries at those positions would count as trimmed, or would differ from the backup.
  */
 export function endAfterLoss(reached: Position, ...acknowledged: readonly Position[]): Position {
   return acknowledged.reduce(largest, reached);
@@ -183,15 +185,16 @@ function knownAbove(
 }
 
 /**
- * Picks as few members as possible. It prefers to keep those with the most entries, because an old copy of a disk holds
- * the fewest.
+ * Picks as few members as possible that would have to be unreachable for the range to count as committed. It prefers to
+ * keep the members with the most entries, because an old copy of a disk holds the fewest.
  */
 function lackedBy(system: QuorumSystem, responders: readonly TailAnswer[], to: Position): ServerId[] {
   const short = responders
     .filter(({ localTail }) => localTail < to)
     .sort((a, b) => ascending(b.localTail, a.localTail))
     .map(({ serverId }) => serverId);
-  // The members that hold the range or may hold it. It counts as committed as long as they contain a commit quorum.
+  // The members that hold the range or may hold it. The range counts as committed as long as they contain a commit
+  // quorum.
   const holders = new Set(system.members);
   for (const id of short) {
     holders.delete(id);

@@ -68,8 +68,8 @@ export interface LogServer {
   admit(generation: Generation, storeId: StoreId): Promise<Answer<ServerStatus>>;
 
   /**
-   * Records that the caller relies on this store, so that an operator who inspected it earlier in order to retire it
-   * must inspect it again. A pledge is not a lock and is never released. It increments `pledged` in the store's status,
+   * Records that the caller relies on this store. An operator who has inspected the store in order to retire it must
+   * then inspect it again. A pledge is not a lock and is never released. It increments `pledged` in the store's status,
    * as each new loglet also does.
    */
   pledge(generation: Generation): Promise<Answer<ServerStatus>>;

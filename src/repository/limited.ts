@@ -12,7 +12,8 @@ export function limitRequests(repository: Repository, most: number): Repository 
     get: (key) => turns.take(() => repository.get(key)),
     putIfAbsent: (...args) => turns.take(() => repository.putIfAbsent(...args)),
     async *list(prefix) {
-      // The turn must not be held while the caller processes a key, because the caller may need a turn itself.
+      // Hold a concurrency slot only for the first key, and release it before yielding: the caller may need a slot to
+      // process a key.
       const keys = repository.list(prefix)[Symbol.asyncIterator]();
       try {
         for (let key = await turns.take(() => keys.next()); key.done !== true; key = await keys.next())

@@ -123,7 +123,10 @@ export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
   return id !== undefined && id !== 'null';
 }
 
-/** Names a version only if it is hidden, because a request for a particular version needs a further permission. */
+/**
+ * Returns the version id only if the version is hidden, because requesting a specific version needs an extra
+ * permission.
+ */
 export function selectVersion(version: Version | undefined): { readonly VersionId?: string | undefined } {
   return version === undefined || version.isCurrent ? {} : { VersionId: version.id };
 }

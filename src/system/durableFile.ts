@@ -64,7 +64,7 @@ export async function makeDirectory(dir: string): Promise<void> {
   if (!(await makeOne(dir))) await mkdir(dir, OURS);
 }
 
-/** False when its parent is missing. */
+/** Creates one directory durably. Returns false if its parent is missing. */
 async function makeOne(dir: string): Promise<boolean> {
   try {
     await mkdir(dir, OURS);

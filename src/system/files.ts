@@ -23,7 +23,7 @@ export async function createFile(path: string, content: durable.Content): Promis
   return (await orDiskError(path, () => durable.createFile(path, content))) === 'created';
 }
 
-/** For files that a user named: an existing one is never overwritten. */
+/** Creates a file that a user named. Throws `E_EXISTS` rather than overwrite an existing file. */
 export async function createNewFile(path: string, content: durable.Content): Promise<void> {
   if (await createFile(path, content)) return;
   throw new DrError('E_EXISTS', {

@@ -132,7 +132,7 @@ export async function processIn(file: string): Promise<ProcessIdentity | undefin
   return text === undefined ? undefined : processIdentitySchema.parse(JSON.parse(text));
 }
 
-/** Returns whether the process existed. Signal 0 only checks. */
+/** Sends a signal, and returns whether the process existed. Signal 0 only checks that it exists. */
 export async function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals | 0): Promise<boolean> {
   // Do not use `isAlive` here: the pid of a process on another machine belongs to an unrelated process on this one.
   if ((await identifyProcess(identity.pid))?.startedAt !== identity.startedAt) return false;

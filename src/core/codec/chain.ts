@@ -80,7 +80,7 @@ export function encodeRegister(logId: LogId, chain: Chain, plainBytes = PLAIN_BY
   return text;
 }
 
-/** A chain is measured, written to the MetaStore and cached, and packing it once is enough for all three. */
+/** Caches the packed text of each chain, so that one packing serves to measure, store and cache the chain. */
 const compactTexts = new WeakMap<Chain, string>();
 
 function encodeCompact(chain: Chain): string {
@@ -234,8 +234,8 @@ export const metaStoreHealthSchema = z.strictObject({
 });
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
 /**
- * One line of a history stream: a chain, a keep-alive (sent by dda11f9d servers), the end, or the failure that
- * interrupted it.
+ * One line of a history stream: a chain, a keep-alive, the end marker, or the failure that interrupted the stream.
+ * Servers built from commit dda11f9d send keep-alives.
  */
 export const chainLineSchema = z.union([
   z.strictObject({ chain: leanChainSchema }),

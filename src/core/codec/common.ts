@@ -41,9 +41,9 @@ export const locationSchema = z
   .regex(/^[^/\s]+(\/[^/\s]+){0,2}$/, 'region/zone/rack');
 
 /**
- * Identifies the recovery under which a cluster runs. Generations are ordered by both fields: two recoveries that could
- * not reach each other's servers may choose the same number, and one of them must still be stopped by the other's
- * fence.
+ * Identifies the recovery under which a cluster runs. Two recoveries that cannot reach each other's servers may choose
+ * the same number. Generations are therefore ordered by both fields, so that one recovery's fence still stops the
+ * other.
  */
 export const generationSchema = z.strictObject({
   number: z.number().int().min(1).max(Number.MAX_SAFE_INTEGER),

@@ -37,7 +37,7 @@ export const leanDescriptorSchema = descriptorSchema.extend({
   snapshots: shared(snapshotPolicySchema),
   sequencer: shared(sequencerSchema),
   generation: shared(generationSchema),
-  // Every loglet is in the lineage of the next eight.
+  // Lineage entries are shared, because every loglet appears in the lineages of its next eight successors.
   lineage: z
     .array(sharedById(lineageEntrySchema.extend(SHARED_PLACEMENT), NEIGHBOURS))
     .max(LIMITS.lineageLength),
@@ -59,10 +59,13 @@ type LeanState = z.infer<typeof leanStateSchema>;
  * memory.
  */
 export class Descriptors {
-  /** The latest copy of each loglet by its descriptor's digest, for as long as the copy is referenced elsewhere. */
+  /**
+   * Maps a descriptor's digest to the latest decoded copy of that loglet. An entry lasts while the copy is referenced
+   * elsewhere.
+   */
   readonly #copies = new WeakCache<LogletState>();
 
-  /** Returns the copy that was decoded last among those whose descriptor has this digest. */
+  /** Returns the most recently decoded copy whose descriptor has this digest. */
   latest(digest: string): LogletState | undefined {
     return this.#copies.get(digest);
   }

@@ -46,9 +46,9 @@ export const segmentSchema = z.strictObject({
    */
   sequencer: sequencerSchema.exactOptional(),
   /**
-   * The predecessor's policy required a snapshot before this loglet's activation. If the last loglet has this flag and
-   * is not active, a client must get that snapshot written before it extends the chain, even if the policy has changed
-   * since.
+   * True if the predecessor's policy required a snapshot before this loglet's activation. If the last loglet has this
+   * flag and is not active, a client must ensure that the snapshot is written before it extends the chain. This applies
+   * even if the policy has changed since.
    */
   snapshotRequired: z.boolean().exactOptional(),
   /** Loss that an operator accepted: everything at or above `from` may be missing. */
@@ -99,7 +99,7 @@ export const chainSchema = z.strictObject({
   generation: generationSchema,
   /** Rises by one with every reconfiguration, by a thousand or more with a recovery. */
   version: versionSchema,
-  /** The first version of this generation: the one that has no predecessor in the repository. */
+  /** The first version of this generation. It has no predecessor in the repository. */
   generationStart: versionSchema,
   /** Positions below this one were deliberately deleted. */
   trimPoint: positionSchema,
@@ -171,8 +171,8 @@ export const descriptorSchema = z.strictObject({
   /** The stores that were permanently out of service when this loglet was provisioned. */
   retired: retiredStoresSchema,
   /**
-   * Stores that are at least as old as the loglet, and that held no sibling of it or of its ancestors when it was provisioned. Releases up to
-   * 3c403f12 listed every store that answered.
+   * The stores that were checked when this loglet was provisioned. Each is at least as old as the loglet, and held no
+   * sibling of the loglet or of its ancestors. Releases up to 3c403f12 listed every store that answered.
    */
   stores: storesSchema,
   /**
@@ -193,8 +193,8 @@ export const closeRecordSchema = z.strictObject({
     chainVersion: versionSchema,
   }),
   /**
-   * An operator gave up the positions from `end` on. Without this flag, a copy rejects an end below what it knows to be
-   * acknowledged.
+   * True if an operator gave up the positions from `end` on. Without this flag, a store rejects an end that would cut
+   * off entries that it knows were acknowledged.
    */
   lossAccepted: z.literal(true).exactOptional(),
 });

@@ -21,7 +21,7 @@ export const findingSchema = z.object({
   /** The sides of a fork, as `rebuild-metastore --choose-side` takes them. */
   sides: z.array(z.string()).exactOptional(),
 });
-/** In memory, `next` is a value. It becomes the string of the schema when the document is printed. */
+/** In memory, `next` is a `NextCommand`. It is converted to the schema's string form when the document is printed. */
 export type WithCommand<Schema> = Omit<Frozen<z.infer<Schema>>, 'next'> & {
   readonly next: NextCommand | null;
 };
@@ -85,7 +85,7 @@ function commandForAll(group: readonly Reported[]): NextCommand | null {
   return commandOn(verb, distinct(logs));
 }
 
-/** The command of the finding itself, or else the one that the catalogue has for its code. */
+/** Returns the finding's own command, or else the catalogue's default command for the finding's code. */
 export function commandFor(finding: Finding): NextCommand | null {
   const next = finding.next === undefined ? EXPLAINED[finding.code].next : finding.next;
   return typeof next === 'function' ? next(finding) : (next ?? null);

@@ -136,8 +136,8 @@ const blind = once(
 );
 
 /**
- * A live register decides where the chain ends. A repository that lags behind it must not, or it would cut the chain
- * short.
+ * Returns the observation with repository fencing disabled. A live register decides where the chain ends. If a lagging
+ * repository decided instead, it would cut the chain short.
  */
 const unfenced = once((observation: Observation): Observation => {
   const { repository, ...rest } = observation;

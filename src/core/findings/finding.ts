@@ -45,7 +45,7 @@ interface Explanation {
   readonly next?: NextCommand | ((subject: Subject) => NextCommand);
   /** The message for several findings with this code. `assess --log` shows the details of each. */
   readonly many?: (of: {
-    /** `logs 1–60`. */
+    /** The affected logs as text, such as `logs 1–60`. */
     readonly logs: string;
     readonly servers: string;
   }) => string;

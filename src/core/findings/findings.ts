@@ -29,7 +29,10 @@ export function runChecks(state: ClusterState): Finding[] {
   return isSplit(state.metaStore) ? findings.filter(({ code }) => !DEPEND_ON_ENDPOINT.has(code)) : findings;
 }
 
-/** While the MetaStore is split, these describe whichever side happened to answer, and their remedies would write to it. */
+/**
+ * While the MetaStore is split, these findings describe only the side that happened to answer, and their remedies would
+ * write to that side.
+ */
 const DEPEND_ON_ENDPOINT: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'METASTORE_LOST',
   'METASTORE_STALE',

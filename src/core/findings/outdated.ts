@@ -22,8 +22,8 @@ export function outdated(
   { servers, chains }: Pick<Observation, 'servers' | 'chains'>,
   { branching, chain }: Pick<Reconstruction, 'branching' | 'chain'>,
 ): Outdated | undefined {
-  // Check this first. It is what a surviving old control plane sees in its own register, and it must not take the
-  // cluster back.
+  // Check for a lockout first. An old control plane that survived a recovery finds its own register locked out, and
+  // must not take the cluster back.
   const locked = lockedOut(register, servers);
   if (locked !== undefined) return locked;
   const newer =
@@ -57,16 +57,16 @@ function installedAfter(register: Chain, path: readonly LogletInfo[]): string | 
 }
 
 /**
- * Counts only the marks that stores carry. Chains that list the loglet are compared separately, as a whole and by
- * version.
+ * Whether the stores show that the loglet was installed. A chain that lists the loglet does not count here, because
+ * chains are compared separately, as a whole and by version.
  */
 function isMarkedInstalled(info: LogletInfo): boolean {
   return info.installed.some(({ kind }) => kind !== 'listed');
 }
 
 /**
- * Every saved chain was first read from the register. If the register does not continue such a chain, it has lost that
- * value.
+ * Every saved chain was first read from the register. If the register's chain does not continue a saved chain, the
+ * register has lost a value that it once held.
  */
 function remembered(
   register: Chain,

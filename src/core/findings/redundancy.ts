@@ -45,9 +45,11 @@ interface Completion {
 }
 
 /**
- * Plans the copies of all ended segments of a log. A copy that cannot return, because its disk was replaced or its
- * store was retired, is replaced. An unreachable server may return soon, so it is awaited unless it is in `replace`. A
- * server in `replace` that answers is still used as a source. This function is pure.
+ * Plans the copies of all ended segments of a log. This function is pure.
+ *
+ * A copy is replaced if it cannot return, because its disk was replaced or its store was retired. An unreachable server
+ * may return soon, so the plan waits for it unless it is in `replace`. A server in `replace` that answers is still used
+ * as a source.
  */
 export function planRedundancy(
   state: ClusterState,
@@ -113,12 +115,12 @@ function findCloseRecord(
   // A copy's close record may name a successor that is not in the chain, so check the successor.
   if (info.close?.successor.logletId === next.logletId) return info.close;
   if (mayReturn(state, log, next).length > 0) return undefined;
-  // The successor was lost with its disks, and so was the chain version that installed it. Use the register's version,
-  // which cannot be earlier.
+  // The successor's disks were lost, so the chain version that installed it is unknown. Use the register's version,
+  // which is at least as high.
   return toCloseRecord(inRegister, { ...next, start: end, chainVersion: register.version });
 }
 
-/** `undefined` when the copy lacks nothing that another one has. */
+/** Plans how to complete a copy from the other copies. Returns `undefined` if they have no entry that it lacks. */
 function planCompletion(
   copy: Copy,
   { live, from, end }: { readonly live: readonly Copy[]; readonly from: Position; readonly end: Position },
@@ -128,8 +130,8 @@ function planCompletion(
   const damaged = within({ from: largest(firstHeld, from), to: end }, corrupt).flatMap((span) =>
     without(span, uncovered(span, others)),
   );
-  // The copy can grow only up to the first position that no other copy holds, apart from positions that it was started
-  // without.
+  // The copy can grow only up to the first position that no other copy holds. Positions that were already lost when the
+  // copy was created do not stop it.
   const gaps = localTail < end ? uncovered({ from: localTail, to: end }, others) : [];
   const [gap] = gaps.flatMap((one) => without(one, corrupt));
   const reach = gap === undefined ? end : gap.from;

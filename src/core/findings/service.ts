@@ -119,9 +119,11 @@ function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
 }
 
 /**
- * Computes what would be lost if all unreachable servers never came back. A live register proves that nothing follows
- * its last segment, so it is no loss if the servers alone cannot prove that. The register holds only one side of a
- * fork. Positions below `known` are known to have been acknowledged.
+ * Computes what would be lost if all unreachable servers never came back.
+ *
+ * A live register proves that nothing follows its last segment, so the servers need not prove that too. Positions after
+ * a fork are still possibly lost, because the register holds only one side. Positions below `known` are known to have
+ * been acknowledged.
  */
 export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);

@@ -49,7 +49,7 @@ export function isLost(one: Placed, losses: readonly Loss[]): boolean | 'unknown
   return isPlaceless ? 'unknown' : false;
 }
 
-/** `zone eu/a and eu/b; server s1`. */
+/** Formats losses for display, such as `zone eu/a and eu/b; server s1`. */
 export function describeLosses(losses: readonly Loss[]): string {
   return losses
     .filter(({ names }) => names.length > 0)
@@ -86,8 +86,8 @@ export function minimalFatalLosses<T extends Placed>(
   const looked = new Set<string>();
   const hasGivenUp = () => looked.size >= LOOKED_AT || found.length > LISTED;
   /**
-   * Finds the minimal losses that spare these domains. Every other minimal loss must also spare a domain of each known
-   * one.
+   * Finds the minimal losses that include none of the `spared` domains. No minimal loss contains another, so after
+   * finding one, the search continues by sparing each of its domains in turn.
    */
   const search = (spared: readonly number[]): void => {
     const key = spared.join();

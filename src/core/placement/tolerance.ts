@@ -80,8 +80,8 @@ export function toleratedDataLoss(
 }
 
 /**
- * Picks `count` servers whose loss is fatal. At each step, some server reduces the number of losses still needed by
- * one.
+ * Picks `count` servers whose loss makes the loglet unsealable. At each step, there is always a server whose loss
+ * reduces the remaining margin by one.
  */
 function worstServers(system: QuorumSystem, responders: ReadonlySet<ServerId>, count: number): ServerId[] {
   const left = new Set(responders);

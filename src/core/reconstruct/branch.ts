@@ -226,12 +226,12 @@ function isBelow(info: LogletInfo, path: readonly LogletInfo[]): boolean {
 }
 
 /**
- * Reports whether a recovery excluded this child from the chain, which is so if a later generation's register ended
- * with the parent. A child that only a close record names has no known generation, so its version shows whether it
- * predates the recovery.
+ * Reports whether a recovery excluded this child from the chain. That is the case if a register of a later generation
+ * ended with the parent. If only a close record names the child, its generation is unknown, so its version decides
+ * whether it predates the recovery.
  *
- * An overtaken recovery may have written its register after the overtaking one had put the child in its own chain.
- * Therefore a register that was not extended overrules nothing if a later generation exists.
+ * A register that ends with the parent overrules nothing if an even later generation exists. A superseded recovery may
+ * have written that register after the newer recovery had put the child in its own chain.
  */
 export function isOverruled(
   child: LogletInfo,
@@ -245,23 +245,25 @@ export function isOverruled(
   return child.chainVersion !== undefined && child.chainVersion < generationFrom;
 }
 
-/** The greatest generation found in a loglet's subtree, and its first version known there. */
+/**
+ * The greatest generation in a loglet's subtree, and the first version of that generation that is known in the subtree.
+ */
 interface Reach {
   readonly generation: Generation;
   readonly from: number;
 }
 
 /**
- * Reports whether a sibling that only a close record names may belong to the generation that the chosen sibling
- * reached, or to a later one. It cannot if a recovery after the parent continued from the chosen sibling, and the named
- * one has a smaller version.
+ * Reports whether `named`, a sibling that only a close record names, may rival the chosen sibling. A rival belongs to
+ * the generation that the chosen side reached, or to a later one. `named` is ruled out if a recovery after the parent
+ * continued from the chosen sibling, and `named` has a smaller version.
  */
 function mayRival(named: LogletInfo, chosen: Reach | undefined, parent: LogletInfo | undefined): boolean {
   const before = parent?.descriptor?.generation;
   if (before === undefined || chosen === undefined) return true;
   const hasRecovery = compareGenerations(chosen.generation, before) > 0;
-  // A chain that ends with the parent shows where that generation began. The chosen side shows only a version that it
-  // had reached.
+  // A chain that ends with the parent shows the version at which the recovery's generation began. The chosen side shows
+  // only some version that the generation reached.
   const from = Math.min(chosen.from, later(chosen, parent && ownReach(parent))?.from ?? chosen.from);
   return !(hasRecovery && named.chainVersion !== undefined && named.chainVersion < from);
 }

@@ -68,8 +68,9 @@ export function respondersSeal(info: LogletInfo): boolean {
 }
 
 /**
- * Reports whether a candidate has no mark of installation and its responders are a seal quorum. It is not activated on
- * them, and we seal them before we conclude anything, so it never held an acknowledged entry and never can.
+ * Reports whether a candidate has no mark of installation and its responders are a seal quorum. Such a candidate never
+ * held an acknowledged entry, because it is not activated on the responders. It never can, because we seal the
+ * responders before we conclude anything.
  */
 export function isDeadOnArrival(candidate: LogletInfo): boolean {
   return candidate.installed.length === 0 && respondersSeal(candidate);
@@ -140,9 +141,9 @@ function coverageWith(
 }
 
 /**
- * A candidate may have been installed, never activated, and then sealed and extended. That reconfigurer was bound by
- * the *candidate's* rules, so its successor may be smaller than any that the tip allows. Each candidate therefore needs
- * the same coverage proof as the tip, unless it is unsealed on a commit quorum.
+ * A candidate may have been installed, never activated, and then sealed and extended. The client that extended it
+ * followed the *candidate's* rules, so the successor's nodeset may be smaller than the tip's rules allow. Each
+ * candidate therefore needs the same coverage proof as the tip, unless it is unsealed on a commit quorum.
  */
 export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: Witnesses): UnseenSuccessor[] {
   return candidates.flatMap((candidate) => {
@@ -153,9 +154,11 @@ export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: W
 }
 
 /**
- * A recovery may have dropped the last loglets of this path, which never held an acknowledged entry, and continued from
- * an earlier loglet under *that* loglet's rules. If servers know a later generation than any loglet after that one
- * shows, the coverage proof must also rule out the successor that such a recovery installed.
+ * Finds the loglets from which an unseen recovery may have continued the log. A recovery may drop the last loglets of a
+ * path if they never held an acknowledged entry. It then continues from an earlier loglet, under *that* loglet's rules.
+ *
+ * This is possible for a loglet if the servers know a later generation than all of the loglet's successors show. The
+ * coverage proof must then also rule out a successor that such a recovery installed.
  */
 export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
   const { path, latestGeneration } = witnesses;
@@ -174,7 +177,7 @@ export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
 
 /**
  * Returns the unreachable servers, if they could hold a second successor of any loglet on the path. Replaced disks
- * count towards its nodeset, but alone they hide nothing, because their contents are gone.
+ * count towards that successor's nodeset. They cannot hide a successor on their own, because their contents are gone.
  */
 export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
   const coverageAt = coverageAlong(witnesses);

@@ -173,9 +173,9 @@ interface RepositoryState {
 }
 
 /**
- * Returns evidence that the repository is an older copy of the one that was in use until the end, or that it has lost
- * data. A loglet's absence from such a repository proves nothing. No probe can detect this, so `undefined` means only
- * that no evidence contradicts the repository.
+ * Returns evidence that the repository has lost data, or is an older copy of the repository that was last in use. A
+ * loglet's absence from such a repository proves nothing. No probe can detect a stale repository, so `undefined` means
+ * only that no evidence contradicts this one.
  */
 function whyStale({
   newest,
@@ -196,9 +196,9 @@ function whyStale({
 }
 
 /**
- * Under `required`, a loglet is listed before it is activated and before a successor to it is provisioned. A loglet
- * that only a chain names may still have been waiting for its snapshot, if the responders show that it was never
- * activated.
+ * Whether the repository must list this loglet. Under `required`, a loglet is listed before it is activated and before
+ * its successor is provisioned. The exception is a loglet that only a chain names: if the responders show that it was
+ * never activated, it may still have been waiting for its snapshot.
  */
 function mustBeListed(info: LogletInfo): boolean {
   return (

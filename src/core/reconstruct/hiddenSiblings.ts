@@ -29,7 +29,8 @@ interface HiddenSiblingInput extends Witnesses {
  */
 export function findHiddenSibling(input: HiddenSiblingInput): HiddenSibling | undefined {
   const { path } = input;
-  // Loglets after the last known descriptor have no reachable server. The end of the chain is in doubt for them anyway.
+  // Skip the loglets after the last known descriptor. They have no reachable server, so the end of the chain is already
+  // in doubt.
   const newest = path.findLastIndex(({ descriptor }) => descriptor !== undefined);
   let described = path[newest]?.descriptor;
   if (described === undefined) return undefined;
@@ -41,7 +42,7 @@ export function findHiddenSibling(input: HiddenSiblingInput): HiddenSibling | un
   for (let index = newest; index > 0; index -= 1) {
     const [parent, child] = [path[index - 1], path[index]];
     if (parent === undefined || child === undefined || wasChosenByRecovery(child, path[newest])) break;
-    // The descriptor of a loglet that was trimmed or lost is gone. The nearest later one stands in for it.
+    // A loglet that was trimmed or lost has no descriptor, so use the nearest later descriptor instead.
     described = parent.descriptor ?? described;
     const { nextRules: rules, snapshots } = successorTerms(parent, input.chains) ?? described;
     if (isListedInRepository(snapshots, input)) continue;
@@ -69,8 +70,8 @@ interface Link {
 }
 
 /**
- * The path index at which a store is first named, and the last index whose descriptor lists it as checked (-1 if none
- * does).
+ * Two path indexes for a store: the first loglet that names the store, and the last loglet whose descriptor lists it as
+ * checked (-1 if none does).
  */
 interface StoreHistory {
   readonly firstNamed: number;
@@ -145,7 +146,10 @@ function storeHistories({ path, servers, retired }: HiddenSiblingInput): StoreHi
   return histories;
 }
 
-/** Maps each predecessor to the servers that hold an unmarked successor of it that other members may have activated. */
+/**
+ * Finds loglets that have no mark of installation but may have been activated on other members. Returns the servers
+ * that hold them, keyed by the loglets' predecessor.
+ */
 function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Set<ServerId>> {
   const holders = new Map<LogletId, Set<ServerId>>();
   for (const info of witnesses.loglets) {

@@ -88,8 +88,9 @@ export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
 }
 
 /**
- * Returns the entries of a loglet that returning servers hold from the position of an accepted loss on. The log
- * continued without them. Most were acknowledged, but a copy that has since been closed no longer shows how many.
+ * Returns the given-up entries that returning servers still hold: those at or above the position of an accepted loss.
+ * The log continued without them. Most were acknowledged, but a copy that has since been closed no longer shows how
+ * many.
  */
 export function givenUpIn({ logletId, index, copies, segment, close }: LogletInfo): Holding | undefined {
   const from = segment?.loss?.from ?? (close?.lossAccepted ? close.end : undefined);
@@ -138,8 +139,8 @@ export function lostBeside(
 }
 
 /**
- * Each side ended the last common loglet at its own position. Entries beyond the lowest such end belong only to the
- * side that included them.
+ * Each side of a fork ended the last common loglet at its own position. Returns that loglet's entries from the lowest
+ * of those ends to this side's end. They belong only to a side that included them.
  */
 function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly LogletInfo[]): Holding[] {
   const from = lowest(
@@ -167,7 +168,7 @@ function lowest(positions: readonly Position[], most: Position): Position {
   return positions.reduce((least, one) => (one < least ? one : least), most);
 }
 
-/** `40 to 78 acknowledged, 78 to 80 perhaps acknowledged` */
+/** Formats the positions of a holding, such as `40 to 78 acknowledged, 78 to 80 perhaps acknowledged`. */
 export function positionsText({
   from,
   acknowledged,

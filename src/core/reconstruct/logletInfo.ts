@@ -44,13 +44,13 @@ export interface LogletInfo {
   readonly installed: readonly InstallEvidence[];
   /** The greatest generation whose chain is known to contain the loglet, or its own generation if no chain does. */
   readonly generation?: Generation;
-  /** The first version of that generation known to contain it. */
+  /** The first version of `generation` that is known to contain the loglet. */
   readonly generationFrom?: number;
   /** The smallest generation known to contain the loglet. Its own generation is no later than this. */
   readonly leastGeneration?: Generation;
   /** The chain version that installed the loglet, or was meant to. */
   readonly chainVersion?: number;
-  /** The latest register value known to have ended with it. */
+  /** The latest register value whose chain is known to have ended with this loglet. */
   readonly lastIn?: RegisterMoment;
 }
 

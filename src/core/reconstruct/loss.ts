@@ -73,8 +73,8 @@ function isLost(gap: MissingInterval): boolean {
 }
 
 /**
- * Returns the first position from which loglets outside this chain, either unseen or on a fork's other side, may hold
- * acknowledged entries.
+ * Returns the first position from which a loglet outside this chain may hold acknowledged entries. Such a loglet is
+ * either unseen or on the other side of a fork.
  */
 function firstDoubt({ end, trim, forks, hiddenSibling }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;

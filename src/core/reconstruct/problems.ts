@@ -86,7 +86,10 @@ function forkProblems({ branching, path }: ProblemInput): LogProblem[] {
   ];
 }
 
-/** Every proof assumes one register that never went back. The logs share a MetaStore, so a fork in one puts all in doubt. */
+/**
+ * Every proof assumes a single register that was never rolled back. The logs share a MetaStore, so a fork in one log
+ * puts all logs in doubt.
+ */
 function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: ProblemInput): LogProblem[] {
   const hosts = forked.length === 0 || forked.includes(logId) ? [] : hostsOfOtherSide(witnesses);
   if (hosts.length === 0) return hiddenSibling === undefined ? [] : [hiddenSiblingProblem(hiddenSibling)];
@@ -233,7 +236,7 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   const by = isConfirmed ? '' : `, according to ${trim.claimedBy} alone`;
   const to = isConfirmed ? trim.confirmed : trim.claimed;
   const message = `The log was trimmed to ${to}${by}, but segment ${tip.index} ends at ${last.tail}`;
-  // A recovery ended the log there with an operator's consent, and its decision is final.
+  // A recovery ended the log at this loglet with an operator's consent, and that decision is final.
   if (isEndedLater(tip))
     return [
       {

@@ -82,7 +82,7 @@ export function reconstructLog(
   const trim = findTrim(logId, { servers, chains }, { path, retired: new Set(retired) });
   const segments = judgeAll(path, end, trim, { servers, retired });
   const chain = end && buildChain({ observation, logId, path, end, trim, retired, chains, consent });
-  // A fork that is visible is reported as such, and is never proven.
+  // A visible fork is reported as a fork and is never proven, so there is no need to look for a hidden one.
   const isForked = branching.forks.length + branching.decided.length > 0;
   const hiddenSibling = isForked ? undefined : findHiddenSibling({ ...witnesses, path, repository, retired });
   const problems = findProblems({
@@ -269,7 +269,10 @@ function archiveIn({ archive, start }: LogletInfo, end: Position | undefined): P
   return fits ? { kind: 'archive', archive } : {};
 }
 
-/** The requirement to list a segment in a snapshot before activating it outlives the register that recorded it. */
+/**
+ * A segment must still be in a snapshot before its activation, even if the register that recorded this requirement is
+ * lost.
+ */
 function inheritDuty(
   predecessor: LogletInfo | undefined,
   chains: readonly ChainEvidence[],

@@ -50,10 +50,10 @@ interface Context {
 }
 
 interface Bounds {
-  /** `undefined` while it is active. */
+  /** The end of the segment, or `undefined` while the loglet is active. */
   readonly end: Position | undefined;
   readonly trimPoint: Position;
-  /** See `TrimFinding`: at or above the trim point. */
+  /** The largest trim point that any source claims (see `TrimFinding`). It is never below `trimPoint`. */
   readonly claimed: Position;
   readonly active: boolean;
 }

@@ -80,9 +80,11 @@ function largest(claims: readonly Claim[]): Claim | undefined {
 }
 
 /**
- * A claim is invalid if it lies above the start of the first loglet that a later generation created, because its
- * control plane had already been replaced. For a loglet without a descriptor, only the generations of the chains that
- * list it are known. If its own generation may be later than the claim's, it counts as later.
+ * A claimed trim point is invalid if it lies above the start of the first loglet that a later generation created. The
+ * control plane that made the claim had already been replaced.
+ *
+ * If a loglet has no descriptor, only the generations of the chains that list it are known. The loglet counts as later
+ * if its own generation could be later than the claim's.
  */
 function isValid(claim: Claim, path: readonly LogletInfo[]): boolean {
   const later = path.find(

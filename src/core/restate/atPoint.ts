@@ -29,7 +29,8 @@ import {
 } from './values.ts';
 
 /**
- * The state of one log in copies of the nodes' volumes, up to the restore point, at which its chain ended with a seal.
+ * The state of one log up to the restore point, as found in copies of the nodes' volumes. At the restore point, the
+ * log's chain ended with a seal.
  */
 interface LogAtPoint extends GoingOn {
   readonly logId: number;
@@ -124,8 +125,8 @@ function recordsIn(copies: readonly StoredLoglet[]): bigint {
 
 /**
  * Builds chains in which each log ends where it ended at the restore point, and continues in a segment for which no
- * copy holds data. A thin segment gets a replication of one copy, so that only all of its nodes together form an
- * f-majority.
+ * copy holds data. A segment in `thin`, whose last record is on too few copies, gets a replication of one. An
+ * f-majority then requires all of its nodes.
  */
 export function goneOnAt(
   { logs }: Chains,
@@ -218,8 +219,8 @@ export function isWithheld(replication: Replication): boolean {
 }
 
 /**
- * Returns the settings as the operator gave them. With the withheld settings, too few nodes would count as enough to
- * end a log.
+ * Returns the replication as the operator configured it. The raised value that withholds new segments would make too
+ * few nodes count as enough to end a log.
  */
 export function released(replication: Replication): Replication {
   return isWithheld(replication) ? shifted(replication, -BEYOND) : replication;

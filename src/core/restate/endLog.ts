@@ -52,7 +52,10 @@ export function mostCopies(
   return all.reduce((most, one) => (copiesIn(one) > copiesIn(most) ? one : most), now ?? { node: 1 });
 }
 
-/** The lowest `default-replication` in the settings of these nodes, if they can hold that many copies of logs and of partitions. */
+/**
+ * Returns the lowest `default-replication` in the nodes' settings, or `undefined` if the nodes cannot hold that many
+ * copies of logs and partitions.
+ */
 export function configuredReplication(
   settings: readonly NodeSettings[],
   nodes: readonly ClusterNode[],

@@ -35,7 +35,7 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
   const objections = objectToGivingUp(silent, evidence.signsOfLife ?? []).map(
     (message): Problem => ({ weighs: 'contradiction', message }),
   );
-  // The plan then states no loss, because none has happened.
+  // If there are objections, no node is given up, so the plan states no loss.
   if (objections.length > 0) return { ...rebuilt, problems: [...rebuilt.problems, ...objections] };
   const logs = rebuilt.logs.map((log) => (isWhole(log, survivors) ? log : shortenLog(log, survivors)));
   const nodes = rebuilt.nodes.map((node) =>
@@ -71,8 +71,8 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
 }
 
 /**
- * The registers with which an inspection begins. They give up no node and no record. The partitions whose logs will be held elect no
- * leader, and those that are inspected start on all surviving workers.
+ * Builds the registers with which an inspection begins. They give up no node and no record. Leader election is frozen
+ * for each partition whose log will be held. Each inspected partition starts on all surviving workers.
  */
 export function registersForInspection(
   rebuilt: RebuiltSet,
@@ -108,7 +108,7 @@ function findSurvivors({ nodes }: RebuiltSet, evidence: SetEvidence): Survivors 
   return { evidence, left, lost, nodes, replication: { node: copies }, probes };
 }
 
-/** A replica that has caught up with its log is ahead of every state that a node has put aside. */
+/** A replica that has caught up with its log is ahead of any unused state of the partition that a node still stores. */
 function hasCurrentState({ evidence, lost }: Survivors, partitionId: number): boolean {
   return (evidence.replicas ?? []).some(
     (one) =>

@@ -18,7 +18,7 @@ export interface LogExtent {
   readonly next: bigint;
   /** Identifies the record at `next` − 1, so that a follower can check that the cluster still has the same one. */
   readonly last?: {
-    /** Absent if the history began after that record. */
+    /** The record's creation time. Absent if the history began after that record. */
     readonly createdAt?: bigint;
     readonly segmentIndex: number;
     readonly segmentBase: bigint;
@@ -73,7 +73,7 @@ export function findExtent({ logs }: Progress, logId: number): LogExtent | undef
   return logs.find((log) => log.logId === logId);
 }
 
-/** Whether the chain has the segment from which the extent's last record was read, and did not end it before that record. */
+/** Whether the chain still has the extent's last record in the segment from which that record was read. */
 export function isContinuedBy({ next, last }: LogExtent, segments: readonly Segment[]): boolean {
   const holder = segments.findLast(({ base }) => base < next);
   return (

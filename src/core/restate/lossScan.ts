@@ -157,7 +157,7 @@ export class LossScan {
   }
 }
 
-/** The estimate relies on a record rarely causing more than one message. */
+/** The estimate assumes that a record rarely causes more than one message. */
 function countFillers({ next, received, sent, isEstimate, cut }: Sender): bigint {
   if (next === undefined) return cut.lostRecords + MARGIN;
   if (!isEstimate) return largest(received - next, 0n);

@@ -7,7 +7,10 @@ interface Mention {
   readonly number: number;
 }
 
-/** The bounds that a base guarantees. Whatever caused a record before `settled`, in any log, is before `end`. */
+/**
+ * The bounds that a base guarantees for one log. If a record in any log is before that log's `settled`, then every
+ * record that caused it is before its own log's `end`.
+ */
 export interface LogFloor {
   readonly logId: number;
   readonly settled: bigint;
@@ -17,9 +20,9 @@ export interface LogFloor {
 /** What the records show about one partition's outbox. Each list ascends by LSN and by number. */
 interface Outbox {
   readonly floor: LogFloor;
-  /** Every cut above the floors has enqueued the messages up to this number. */
+  /** In every cut above the floors, the messages up to this number have been enqueued. */
   enqueuedAtFloor: number;
-  /** Every cut above the floors has received the messages up to this number. */
+  /** In every cut above the floors, the messages up to this number have been received. */
   receivedAtFloor: number;
   /** Records of the sender's own log that show that it had enqueued the messages up to a number. */
   readonly enqueued: Mention[];

@@ -18,7 +18,7 @@ interface PlacementRequest {
   readonly old: FoundSet;
   readonly nodes: readonly ClusterNode[];
   readonly logs: readonly { readonly logId: number; readonly from: bigint }[];
-  /** In seconds. */
+  /** The time of planning, in seconds. */
   readonly plannedAt: number;
 }
 
@@ -27,7 +27,7 @@ export function placeOnNewNodes({ old, nodes, logs, plannedAt }: PlacementReques
   const idsWith = (role: string): number[] =>
     nodes.flatMap(({ id, roles }) => (roles.includes(role) ? [id] : [])).sort((a, b) => a - b);
   const [logServers, workers] = [idsWith('log-server'), idsWith('worker')];
-  // A worker without a log-server counts as a copy of a partition all the same.
+  // A worker can hold a copy of a partition even if it has no log-server.
   const writable = nodes.map((node) => ({ ...node, storageState: 'read-write' as const }));
   const adapt = (wanted: Replication, ids: readonly number[]): Replication =>
     canExtend(wanted, ids, writable) ? wanted : { node: Math.min(copiesIn(wanted), ids.length) };
@@ -37,7 +37,7 @@ export function placeOnNewNodes({ old, nodes, logs, plannedAt }: PlacementReques
   const loglets = logs.map(({ logId, from }): [number, Loglet] => {
     const narrow = rotate(logServers, logId, 2 * copiesIn(logReplication) - 1);
     const nodeset = canExtend(logReplication, narrow, writable) ? narrow : logServers;
-    // Generations start at 1, so no node takes itself for this sequencer.
+    // Generations start at 1, so with generation 0 no node considers itself the sequencer.
     const sequencer = { id: nodeset[0] ?? 1, generation: 0 };
     const identity = { kind: 'replicated', index: 0, base: from, logletId: makeLogletId(logId, 0) } as const;
     return [logId, { ...identity, sequencer, replication: logReplication, nodeset }];

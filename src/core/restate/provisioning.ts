@@ -11,7 +11,10 @@ import { NODES, PARTITIONS, type PartitionTable, type Problem } from './values.t
 /** Decides which partition owns the idempotency key of a call to a service. It is on by default since Restate 1.7. */
 export const IDEMPOTENT_SHARDING = 'controlled-idempotent-sharding';
 
-/** Earlier versions cannot be rebuilt without a register, so the fallback is the default of Restate 1.7. */
+/**
+ * The fallback is the default of Restate 1.7, because clusters of earlier versions cannot be rebuilt without a
+ * register.
+ */
 export function chooseFeatures({ stated, defaultFeatures }: SetEvidence): readonly string[] {
   return stated.features ?? defaultFeatures ?? [IDEMPOTENT_SHARDING];
 }

@@ -95,9 +95,13 @@ class Walk {
 
   /**
    * Chooses the highest tail that may have been acknowledged, because a lower one could give up acknowledged records.
-   * The tail that the nodes were told lags after a restart. The tail that a write quorum of answering nodes holds omits
-   * records that one of them acknowledged together with a lost node. If the chosen tail is too high, it adds records
-   * that were never acknowledged, and partitions see some applied records of later segments again.
+   * Two other tails could be too low:
+   *
+   *   - The tail that the nodes were told lags after a restart.
+   *   - The tail on a write quorum of the answering nodes omits records whose write quorum included a lost node.
+   *
+   * If the chosen tail is too high, the log gains records that were never acknowledged. Partitions then see some
+   * records of later segments that they have already applied.
    */
   #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
     const { told, reachable, highest } = bounds;
@@ -148,9 +152,9 @@ class Walk {
   }
 
   /**
-   * Prefers a node that is no longer running. Any such node will do, because the loglet is then sealed before it is
-   * written again. A live node would keep writing, and log-servers that know another sequencer would refuse it.
-   * Besides, a live node would have reported the loglet if it had created it.
+   * Guesses the sequencer of a loglet, and prefers a node that is no longer running. Any stopped node will do, because
+   * the loglet is then sealed before it is written again. A live node would keep writing, and log-servers that know
+   * another sequencer would refuse its writes. Besides, a live node would have reported a loglet that it had created.
    */
   #guessedSequencer(): NodeIncarnation {
     const { nodes, answering, living } = this.#evidence;

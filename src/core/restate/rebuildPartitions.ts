@@ -199,7 +199,8 @@ export interface RebuiltEpoch {
  */
 export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   const { observed, backup, applied = 0n, isBegunAnew = false, guessed } = evidence;
-  // In an emptied store, only values written by a recovery count. Nodes reuse numbers that the log already has.
+  // In an emptied store, trust only values that a recovery wrote. The nodes count from 1 again, and so reuse numbers
+  // that the log already contains.
   const isOfNodes = isBegunAnew && (evidence.stored?.currentVersion ?? 0) < FIRST_GUESS;
   const stored = isOfNodes ? undefined : evidence.stored;
   const shown = largest(observed?.leaderEpoch ?? 0n, applied);
@@ -207,8 +208,8 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true && !isHeld)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
-  // No node reports the register's version, but nodes do report the replica set's. Both get the same version, so that
-  // the next recovery can see it.
+  // Nodes report the replica set's version but not the register's. Give both the same version, so that the next
+  // recovery can learn the register's version from the nodes.
   const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, observed?.currentVersion ?? 0);
   const version = versionAbove(seen, guessed);
   if (observed !== undefined) {
@@ -230,7 +231,8 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
         epoch: isRaised || isOfNodes ? highEpoch(evidence) : observed.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
         replicaSet,
-        // The log may record moves that this node missed, and nodes stop if one version names two replica sets.
+        // Use a new version, because the log may record replica moves that this node missed. Nodes stop if one version
+        // names two replica sets.
         currentVersion: version,
         replication: known?.replication ?? replicationFor(evidence, replicaSet.length),
       },

@@ -34,7 +34,8 @@ export interface RebuiltSet {
   readonly logs: readonly RebuiltLog[];
   readonly unknowns: readonly Unknown[];
   /**
-   * Leaders whose records their partition skips. Restarting such a node lets a new leader start with the raised epoch.
+   * The ids of leaders whose records are skipped by their own partition. Restarting such a node lets a new leader start
+   * with the raised epoch.
    */
   readonly passedOver: ReadonlySet<number>;
   /** If nodes are given up: the logs that an inspection would hold, and the partitions that need one. See `inspection.ts`. */

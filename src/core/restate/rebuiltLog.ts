@@ -74,7 +74,10 @@ export interface RebuiltLog {
   readonly lost: readonly Interval[];
   /** Present if the log is shortened and its surviving records were read. */
   readonly application?: ApplicationLoss;
-  /** The LSNs [from, to) that the surviving nodes lack and a history of the record archive supplies, and their new loglet. */
+  /**
+   * The LSNs [from, to) that the surviving nodes lack. `history` is the history of the record archive that supplies
+   * them, and `logletId` is the new loglet that receives them.
+   */
   readonly archived?: {
     readonly logletId: bigint;
     readonly history: number;
@@ -187,14 +190,14 @@ export interface ScatteredAnswer {
 
 /** The bounds that the answers place on the tail of a sealed loglet. Positions are relative to the loglet. */
 interface TailBounds {
-  /** The highest tail that any copy was told. No seal that took effect lies below it. */
+  /** The highest tail that any copy was told. No successful seal ended the loglet below this position. */
   readonly told: Position;
   /**
    * Every record below it was acknowledged or was completed by a seal, possibly one that lost the race to update the
    * chain.
    */
   readonly committed: Position;
-  /** Every record that some copy holds and that may have been acknowledged is below it. */
+  /** An upper bound (exclusive) on the records that some copy holds and that may have been acknowledged. */
   readonly reachable: Position;
   /**
    * No record at or above it was acknowledged. It is `undefined` if the unreachable members alone could hold such a
@@ -204,11 +207,14 @@ interface TailBounds {
 }
 
 /**
- * The tail of a loglet that was sealed on a seal quorum lies between `told` and `highest`. A seal takes the highest
- * local tail among its responders and completes the records below it, so a record that no commit quorum can hold is not
- * below the tail. A record on a commit quorum need not be below it either: of two concurrent seals, the one that loses
- * the update of the chain has been observed to complete records beyond the winner's tail. `first` is the loglet's first
- * position.
+ * Computes the bounds on a loglet's tail. `first` is the loglet's first position. If the loglet was sealed on a seal
+ * quorum, its tail lies between `told` and `highest`.
+ *
+ * A seal takes the highest local tail among its responders and completes the records below it. A record that no commit
+ * quorum can hold is therefore not below the tail.
+ *
+ * Even a record on a commit quorum may lie beyond the tail. If two seals run concurrently, the one that loses the
+ * update of the chain has been observed to complete records beyond the winner's tail.
  */
 export function scatteredTail(
   system: QuorumSystem,

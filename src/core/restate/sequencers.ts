@@ -23,8 +23,10 @@ function isToComplete({ observed }: RebuiltSegment): boolean {
 
 /**
  * Finds the loglets whose sequencer in the chain must be corrected: several log-servers know the same sequencer, and
- * none knows the guessed one. If only one log-server knows a sequencer, it holds all the records and is sent none. The
- * others accept the guessed sequencer and then refuse any other, so a correction would block the repair.
+ * none knows the guessed one.
+ *
+ * If only one log-server knows a sequencer, that log-server holds all the records, so the tail repair sends it none.
+ * The other log-servers accept the guessed sequencer and then refuse any other, so a correction would block the repair.
  */
 export function sequencersToCorrect(
   chains: Chains,

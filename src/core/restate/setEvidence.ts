@@ -104,7 +104,10 @@ export type Content =
       readonly kind: 'epoch';
       readonly base?: RegisterValue;
       readonly epoch: PartitionEpoch;
-      /** The reason with which the operator had frozen the election. `epoch` lifts the freeze, so that a leader can be elected. */
+      /**
+       * The operator's reason for freezing the election, if it was frozen. `epoch` lifts the freeze, so that a leader
+       * can be elected.
+       */
       readonly liftedFreeze?: string;
     };
 
@@ -131,14 +134,17 @@ export function asMade(
   return { key, version, content, from };
 }
 
-/** A partition's register with this leadership, on top of the newest copy, which holds the operator's policies. */
+/**
+ * Builds a partition's register from this epoch and the register's newest copy, which supplies the operator's policies.
+ */
 export function asEpoch(
   { sets }: SetEvidence,
   { freeze: _, ...epoch }: PartitionEpoch,
   from: string,
 ): RebuiltRegister {
   const key = `${EPOCH_PREFIX}${epoch.partitionId}`;
-  // Live nodes write epochs into an emptied store, without any policy. Their versions say nothing about their age.
+  // Live nodes write epochs into an emptied store without any policy. The versions of those epochs do not show how
+  // recent they are.
   const isBegunAnew = ({ source, registers }: FoundSet): boolean =>
     source === 'store' && [...registers.keys()].every((name) => name.startsWith(EPOCH_PREFIX));
   const copy =

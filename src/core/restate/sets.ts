@@ -42,17 +42,19 @@ const LIFT = 1_000;
 
 /**
  * The starting value for versions and epochs whose last value is unknown. A constant would not work, because the
- * previous recovery would have started there too, and the cluster has advanced since. The planning time in seconds is
- * above any value that an earlier recovery can have led to.
+ * previous recovery would have started from the same constant, and the cluster has advanced since. The planning time in
+ * seconds is above any value that the cluster can have reached after an earlier recovery.
  */
 export function guessedVersion(plannedAt: number | undefined): number {
   return Math.min(HIGHEST_VERSION, Math.max(FIRST_GUESS, plannedAt ?? 0));
 }
 
 /**
- * Returns a version above `seen` and above any value that it may have reached since. If the clock is ahead of `seen`,
- * the result does not exceed the clock. Partitions permanently keep the highest version that they have seen, and the
- * next recovery has only the clock to exceed it. If it failed to, calls would go to a former leader.
+ * Returns a version above `seen` and above any value that the version may have reached since.
+ *
+ * If the clock is ahead of `seen`, the result does not exceed the clock, because the next recovery has only the clock
+ * from which to derive a higher version. Partitions permanently keep the highest version that they have seen. If that
+ * recovery wrote a lower one, calls would go to a former leader.
  */
 export function versionAbove(seen: number, guessed: number): number {
   return seen < guessed ? guessed : seen + LIFT;

@@ -14,7 +14,7 @@ export interface Survivors {
   readonly nodes: readonly ClusterNode[];
   /** The replication of new segments and of partitions. */
   readonly replication: Replication;
-  /** How many partitions there are; zero if fillers cannot be written to this cluster. */
+  /** The number of probes, one for each partition. It is zero if fillers cannot be written to this cluster. */
   readonly probes: number;
 }
 
@@ -45,14 +45,15 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
     nodeset: left.map(({ id }) => id),
   });
   const surveyed = evidence.losses?.get(logId);
-  // A single partition has no other one that could drop its messages.
+  // With a single partition, no other partition could drop its messages, so no fillers are needed.
   const count = probes > 1 ? surveyed?.fillers : undefined;
   const resumesAt = count === undefined ? end : end + count + BigInt(probes);
   const [holder] = findHolders(survivors, log, cut);
   const segments: RebuiltSegment[] = retained.map((one, index) =>
     index === retained.length - 1 ? { ...one, end: cut } : one,
   );
-  // A live sequencer would take a loglet that the recovery writes for empty, so the chain names a lost node.
+  // Name a lost node as the sequencer of the loglets that the recovery writes. A live sequencer would consider them
+  // empty.
   const lostNode = nodes.find(({ id }) => lost.has(id));
   if (archived !== undefined)
     segments.push({ segment: loglet(firstUnused, cut, lostNode), end, from: 'archive' });
@@ -108,7 +109,10 @@ export function appliedBy({ evidence, lost }: Survivors, partitionId: number): b
   return own.map(({ appliedLsn }) => appliedLsn).reduce(largest, 0n);
 }
 
-/** The surviving nodes whose state of a partition can follow its log up to `end`. A state before a lost record never gets there. */
+/**
+ * Returns the surviving nodes whose partition state can replay the log up to `end`. A state that would need a lost
+ * record cannot.
+ */
 export function findHolders(survivors: Survivors, log: RebuiltLog, end = 0n): number[] {
   const stored = listStored(survivors, log.logId);
   const replicas = (survivors.evidence.replicas ?? []).filter(

@@ -7,8 +7,8 @@ import { showsParticipation } from './signsOfLife.ts';
 import type { ClusterNode, Segment } from './values.ts';
 
 /**
- * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` for a kind of loglet that has no
- * log-servers, and if it depends on nodes that are running but cannot be reached from here.
+ * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` in two cases: the kind of
+ * loglet has no log-servers, or the answer depends on running nodes that this machine cannot reach.
  */
 export function judgeAppends(
   { last, segments }: RebuiltLog,

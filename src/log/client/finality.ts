@@ -53,11 +53,11 @@ export async function endIsFinal(ctx: LogContext, chain: Chain, segment: Segment
 }
 
 /**
- * Returns the largest known position below which every position is determined. It is never below a position that a
- * reader is given, and without the sequencer it is a lower bound of the tail.
+ * Returns the largest known position below which every position is determined. The result is never below a position
+ * that is served to a reader. Without the sequencer, it is a lower bound of the tail.
  *
  * A loglet that was never activated determines nothing, not even the end of its predecessor. A loglet that acknowledged
- * an entry must have been activated, even if too few stores respond to show that.
+ * an entry must have been activated, even if too few stores respond to show the activation.
  */
 export async function determinedTail(ctx: LogContext, chain: Chain): Promise<Position> {
   for (const segment of [...chain.segments].reverse()) {

@@ -27,7 +27,10 @@ interface NodesetOptions {
   readonly candidates: readonly Candidate[];
   /** The successor rules of the predecessor. Absent for a log's first loglet. */
   readonly rules?: readonly SuccessorRule[];
-  /** For a log's first loglet: the configured rules. It must meet the one for its durability policy, if there is one. */
+  /**
+   * The configured rules, for a log's first loglet. If they have a rule for the loglet's durability policy, the nodeset
+   * must meet it.
+   */
   readonly configuredRules?: readonly SuccessorRule[];
   /**
    * The desired policy. If the rules forbid it, the first policy that they allow is used instead, unless `firm` is set.

@@ -103,8 +103,8 @@ export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGe
 }
 
 /**
- * Consecutive entries, or none if no further position is determined. If the requested position was trimmed, it is the
- * start of the log instead.
+ * The result of one read: consecutive entries, or an empty list if no further position is determined. If the requested
+ * position was trimmed, the result is the position at which the log now starts.
  */
 type Served = readonly Entry[] | Position;
 

@@ -103,10 +103,11 @@ function frozen(chain: Chain): DrError {
 }
 
 /**
- * Whether a loglet was provisioned but never entered the chain (protocol §3): the register has another loglet at its
- * index, and that loglet or a later one is active on a commit quorum. A loglet below the chain's first segment has been
- * trimmed, so it counts whether or not it was an orphan. Loglets of other generations are left to the recovery that
- * dropped them, because every member must first be fenced and sealed.
+ * Whether a loglet was provisioned but never entered the chain (protocol §3). That is the case if the register has
+ * another loglet at its index, and that loglet or a later one is active on a commit quorum.
+ *
+ * A loglet below the chain's first segment has been trimmed, so it counts whether or not it was an orphan. Loglets of
+ * other generations are left to the recovery that dropped them, because every member must first be fenced and sealed.
  */
 async function isOrphan(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<boolean> {
   if (chain.frozen === true || descriptor.logId !== chain.logId) return false;

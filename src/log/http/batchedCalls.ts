@@ -27,8 +27,8 @@ interface Item {
 }
 
 /**
- * Sends concurrent calls of one kind as batches (see `wire/batch.ts`). A call without company uses its ordinary route,
- * as do all calls to a server of an earlier release. No call is sent again unless the server has certainly ignored it.
+ * Sends concurrent calls of one kind as batches (see `wire/batch.ts`). A single call uses its ordinary route, as do all
+ * calls to a server of an earlier release. No call is sent again unless the server has certainly ignored it.
  */
 export class BatchedCalls {
   readonly #endpoint: Endpoint;

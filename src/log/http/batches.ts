@@ -9,8 +9,8 @@ interface Sharing<Item, Result> {
   /** Whether two items may share a request. By default, all may. */
   readonly alike?: (first: Item, other: Item) => boolean;
   /**
-   * After a large batch, calls wait briefly for company. The logs of a recovery otherwise drift apart while they write
-   * their snapshots, and then cost one request each.
+   * If set, calls that follow a large batch wait briefly for more calls. Otherwise the logs of a recovery drift apart
+   * while they write their snapshots, and each log then needs its own request.
    */
   readonly lingers?: true;
 }
@@ -27,11 +27,14 @@ const LONGEST_WAIT_MS = 20;
 const CROWD = 24;
 const CROWD_MS = 10_000;
 /**
- * While many callers are active, calls wait for a third of the crowd to gather. They wait as long as the last request
- * took, within these bounds, so that the number of requests does not grow on a slow machine.
+ * While many callers are active, calls wait until a third of the expected number have queued. They wait at most as long
+ * as the last request took, within these bounds, so that the number of requests does not grow on a slow machine.
  */
 const LINGER_MS = { least: 50, most: 500 };
-/** The expected crowd shrinks by this factor whenever it fails to gather, so that a few callers do not wait forever. */
+/**
+ * The expected number of callers shrinks by this factor whenever too few calls arrive, so that the remaining callers
+ * eventually stop waiting.
+ */
 const CROWD_DECAY = 0.8;
 
 interface Waiting<Item, Result> {

@@ -9,7 +9,10 @@ import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } 
 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
-  /** The path of a read-only request. If it is set, an unresponsive server costs only one timeout in total. */
+  /**
+   * The path of a read-only request that probes an unresponsive server. If it is set, such a server costs only one
+   * timeout in total.
+   */
   readonly probePath?: string;
 }
 
@@ -95,7 +98,10 @@ export class Transport {
   }
 }
 
-/** The error names and codes that mean a timeout. Any other failure is immediate, so it is cheap to run into again. */
+/**
+ * The error names and codes that mean a timeout. Any other failure is immediate, so repeating the call costs little
+ * time.
+ */
 const TIMED_OUT = [
   'TimeoutError',
   'UND_ERR_CONNECT_TIMEOUT',

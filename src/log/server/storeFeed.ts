@@ -127,7 +127,7 @@ export class StoreFeed {
       return this.#source.fatal(refusal, this.serverId);
     if (refusal.code === 'full') this.#source.full(this.serverId);
     if (refusal.code === 'gap' && refusal.localTail < this.#cursor) this.#cursor = refusal.localTail;
-    // The store held the entries that it trimmed. Those positions no longer matter, so continue with the ones above.
+    // The store has trimmed these entries, so it no longer needs them. Continue at the first position that it holds.
     else if (refusal.code === 'trimmed' && refusal.firstHeld > this.#cursor) this.#cursor = refusal.firstHeld;
     await this.#pause();
   }

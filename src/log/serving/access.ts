@@ -32,7 +32,7 @@ interface Shown {
 /** `who` is a name for logs, and never contains the token. */
 type Verdict = { readonly verdict: 'granted' | 'weak'; readonly who: string } | { verdict: 'unknown' };
 
-/** Who may do what. */
+/** Decides which clients may make which calls. */
 export interface Access {
   /** Returns `unknown` if the client is not listed, and `weak` if it is listed but its roles do not allow the call. */
   check(shown: Shown, needed: Role): Verdict;

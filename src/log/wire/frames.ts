@@ -123,7 +123,7 @@ const LOGLET = 2;
 /** A record that is longer is an attack or a fault. */
 const RECORD_BYTES_LIMIT = 16 * 1024 * 1024;
 
-/** Any item but a loglet. */
+/** Encodes any inventory item other than a loglet. */
 export function encodeInventoryItem(item: object): Buffer {
   return encodeRecord(ITEM, [Buffer.from(toJson(item))]);
 }

@@ -73,12 +73,12 @@ export class LogArchive {
     }
   }
 
-  /** Idempotent. The caller has made sure that no chain needs it. */
+  /** Deletes an object. Idempotent. The caller must have checked that no chain needs the object. */
   async remove(key: string): Promise<void> {
     await this.repository.delete(key);
   }
 
-  /** Consecutive entries as one object; durable when it resolves. */
+  /** Stores consecutive entries as one object, and resolves once it is durable. */
   async putObject(logId: LogId, logletId: LogletId, entries: readonly Entry[]): Promise<DataObject> {
     const span = spanOf(entries);
     const bytes = encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...span }, entries);

@@ -32,8 +32,9 @@ const baseLogSchema = z.strictObject({
   /** The tail after all snapshots were complete. No snapshot contains the effect of a record from here on. */
   settled: positionSchema,
   /**
-   * The tail after `settled` had been read for every log. Whatever caused a record before `settled`, in any log, is
-   * before `end`. A restore from this base must replay each log at least up to `end`.
+   * The log's tail after `settled` had been read for every log. If a record in any log is before that log's `settled`,
+   * then every record that caused it is before its own log's `end`. A restore from this base must replay each log at
+   * least up to `end`.
    */
   end: positionSchema,
   snapshot: snapshotSchema.exactOptional(),
@@ -52,7 +53,7 @@ const baseSchema = z.strictObject({
   kind: z.literal('restate-base'),
   id: pointIdSchema,
   cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
-  /** When `end` had been read for every log. The base serves this moment and later ones. */
+  /** The time by which `end` had been read for every log. The base can restore this moment and later ones. */
   at: z.number().int().min(0),
   logs: z.array(baseLogSchema),
   registers: z.record(z.string().min(1).max(512), registerSchema),

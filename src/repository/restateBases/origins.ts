@@ -17,7 +17,7 @@ const originSchema = z.strictObject({
   fingerprint: fingerprintSchema,
   /** The cluster that the configuration named before the restore. */
   replaces: fingerprintSchema,
-  /** The cluster whose data was restored, and the moment. */
+  /** The cluster whose data was restored, and the moment to which it was restored. */
   source: z.strictObject({ fingerprint: fingerprintSchema, at: z.number().int().min(0) }),
   restoredAt: z.number().int().min(0),
   digest: digestSchema,
@@ -29,7 +29,7 @@ function originKey(fingerprint: bigint | string): string {
   return `restate-bases/${fingerprint}/origin.json`;
 }
 
-/** Idempotent: the first origin of a cluster stays. */
+/** Records a cluster's origin. Idempotent: an existing origin is never replaced. */
 export async function writeOrigin(
   repository: Repository,
   origin: Omit<Origin, 'schemaVersion' | 'kind' | 'digest'>,

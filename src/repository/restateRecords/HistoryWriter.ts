@@ -45,7 +45,7 @@ export class HistoryWriter {
     this.#pending = new Map(state.recent);
   }
 
-  /** Everything that is durable. */
+  /** The history, as far as it is durable. */
   get history(): History {
     return this.#history;
   }
@@ -88,8 +88,9 @@ export class HistoryWriter {
   }
 
   /**
-   * Adopts the checkpoints of other writers. Readers look for batches only under the two newest checkpoints, so this
-   * returns true if the writer was further behind. Its pending records are then invisible until it compacts them.
+   * Adopts the checkpoints of other writers. Returns true if this writer was more than one checkpoint behind. Readers
+   * look for batches only under the two newest checkpoints, so they then cannot see this writer's pending records until
+   * it compacts them.
    */
   async adoptCheckpoints(): Promise<boolean> {
     const numbers = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);

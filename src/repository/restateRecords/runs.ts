@@ -71,7 +71,7 @@ export function continueFrom(runs: readonly Run[], from: bigint): Run[] {
   return continued;
 }
 
-/** The span of consecutive spans, of which there must be at least one. */
+/** Joins one or more consecutive spans into a single span. */
 export function joinSpans(spans: readonly TimedSpan[]): TimedSpan {
   return spans.reduce((all, span) => ({
     from: all.from,

@@ -121,7 +121,10 @@ async function findIntactRanges(
   return ranges;
 }
 
-/** The last millisecond that is certainly before a hole: the one before the creation of the preceding record. */
+/**
+ * Returns the last millisecond that is certainly before a hole. It is the millisecond before the record that precedes
+ * the hole was created.
+ */
 async function findTimeBefore(
   reader: HistoryReader,
   { logId, from }: { readonly logId: number; readonly from: bigint },

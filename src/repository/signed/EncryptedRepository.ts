@@ -78,8 +78,8 @@ export class EncryptedRepository implements Repository {
   }
 
   /**
-   * Refuses to write if other machines encrypt here and this one can decrypt none of their objects. It would otherwise
-   * write plaintext, or objects that only it can read.
+   * Refuses to write if the repository holds encrypted objects and this machine can decrypt none of them. This machine
+   * would otherwise write plaintext, or objects that no other machine can read.
    */
   async #encrypted(key: string, bytes: Uint8Array): Promise<Uint8Array> {
     if (this.#age?.encrypt === undefined) await this.#lookForOthers(key);

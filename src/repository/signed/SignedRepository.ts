@@ -211,9 +211,9 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * Detects a name whose signature was altered, which costs as much as signing. A private key checks only the beginning
-   * of a signature, so anyone who has seen a name can change the rest. An altered name is never read, because reads
-   * compute the correct name.
+   * Returns false if the signature in a name was altered. This check costs as much as signing. A machine with the
+   * private key normally checks only the beginning of a signature, so anyone who has seen a name can change the rest.
+   * An altered name is never read, because reads compute the correct name.
    */
   #isExact(name: string): boolean {
     const key = keyOf(name);

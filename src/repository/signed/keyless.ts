@@ -29,7 +29,7 @@ async function* unsignedNames(repository: Repository, prefix: string): AsyncIter
   if (hasSigned && unsigned.size === 0) throw isSigned(repository);
 }
 
-/** `clusters/ID/…`, `restore-points/ID/…`, `restate/ID/…` */
+/** Returns the ID in a name such as `clusters/ID/…`, `restore-points/ID/…` or `restate/ID/…`. */
 function clusterIn(name: string): string | undefined {
   return /^[^/]+\/([^/]+)\//.exec(name)?.[1];
 }

@@ -32,7 +32,7 @@ import {
 } from './read.ts';
 import { intactObject } from './write.ts';
 
-/** The number of versions that a live writer may write ahead of the fence before fencing gives up. */
+/** Fencing gives up after a live writer has taken this many versions before the fence could be written. */
 const CHASES = 1_000;
 
 export interface LogFence {

@@ -105,7 +105,7 @@ export class RestorePoints {
     throw bad(this.repository, ref, item.problem);
   }
 
-  /** Idempotent. The objects that the point refers to are kept, because other points may need them. */
+  /** Deletes a point. Idempotent. The objects that the point refers to are kept, because other points may need them. */
   async remove(ref: PointRef): Promise<void> {
     await this.repository.delete(ref.key);
   }

@@ -79,8 +79,9 @@ export function unsignedText([first, ...others]: readonly { readonly name: strin
 }
 
 /**
- * An unreachable repository may be the right one and may come back, so it has its own finding. It is reported here only
- * if a log that requires it accepts no appends.
+ * Reports a log whose required repository is missing or is not the configured one. An unreachable repository has its
+ * own finding, because it may be the right one and may come back. This check reports an unreachable repository only if
+ * the log accepts no appends.
  */
 const wrongRepository: Check = (state) =>
   state.logs.flatMap((log) => {

@@ -50,8 +50,8 @@ function inTheWay(
         serverIds: missing,
         message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and the log can continue in a new loglet.' : 'It can be sealed, but too few servers are left for a new loglet.'}`,
       };
-    // A sequencer never outlives its process, and may stop earlier. A client notices this, but without clients it goes
-    // unnoticed.
+    // A sequencer never outlives its process, and may stop earlier. Only a client would notice that it has stopped, so
+    // an idle log needs this finding.
     case 'appends after a new sequencer': {
       const sealed = live.filter(({ state }) => state.sealed).map(({ serverId }) => serverId);
       const fate =
@@ -94,8 +94,8 @@ function placesIn({ servers }: ClusterState): ObservedServer[] {
 }
 
 /**
- * If all members are present, a margin of one is what the chosen policy provides, so the finding is only informational.
- * If members are missing, it is a warning.
+ * Reports a last loglet that one more loss would make unsealable. If members are missing, the finding is a warning. If
+ * all are present, it is only informational, because the chosen policy provides no larger margin.
  */
 const logletOneLoss: Check = ({ logs }) =>
   logs.flatMap(({ logId, last }) => {
@@ -117,8 +117,9 @@ const logletOneLoss: Check = ({ logs }) =>
   });
 
 /**
- * A last loglet below the log's own minimum size is a warning. A loglet that is only smaller than configured is the
- * normal result of a failover, and is reported as information once enough servers are back.
+ * Reports a last loglet with too few servers. The finding is a warning if the nodeset is below the log's own minimum
+ * size. A nodeset that is only smaller than configured is the normal result of a failover, so that finding is
+ * informational and appears once enough servers are back.
  */
 const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   const usable = [...servers.values()].filter(

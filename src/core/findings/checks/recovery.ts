@@ -17,8 +17,8 @@ import { endedSegments } from '../redundancy.ts';
 import { acceptingLosses, findGaps, isLost } from './segments.ts';
 
 /**
- * Acknowledged entries that the log lacks are a loss until an operator dismisses them. If the loss was never accepted,
- * the recovery relied on a false assumption: an older copy of the repository had been restored.
+ * Reports abandoned loglets. Their acknowledged entries count as a loss until an operator dismisses them. If the loss
+ * was never accepted, the recovery was misled by an older copy of the repository that had been restored.
  */
 const abandoned: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt: { branching }, register }) => {
@@ -81,8 +81,8 @@ const contradiction: Check = ({ logs }) =>
   );
 
 /**
- * Such a loglet was left by a reconfiguration that lost a race, or is about to be installed. It holds no acknowledged
- * entries.
+ * Reports loglets that were provisioned but are not in the chain. Such a loglet was left by a reconfiguration that lost
+ * a race, or is about to be installed. It holds no acknowledged entries.
  */
 const orphan: Check = ({ logs }) =>
   logs.flatMap(({ logId, rebuilt }) =>
@@ -152,8 +152,8 @@ function cameBack(logId: LogId, held: Holding | undefined): string {
 }
 
 /**
- * Reports a server that was unreachable when the log continued without it. Until it learns where the segment ends, two
- * different entries are served at the same position.
+ * Reports a server that was unreachable when the log continued without it. Until the server learns where the segment
+ * ends, it serves the given-up entries at positions where the log now has different ones.
  */
 const givenUpServed: Check = ({ logs }) =>
   logs.flatMap((log) => {

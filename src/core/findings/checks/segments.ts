@@ -198,7 +198,7 @@ const segmentUnreadable: Check = ({ logs, servers }) =>
  * segment.
  */
 interface Gaps {
-  /** `Positions 0 to 20 (exclusive)`. */
+  /** The missing positions as text, such as `Positions 0 to 20 (exclusive)`. */
   readonly positions: string;
   readonly segments: string;
   readonly mayReturn: readonly ServerId[];

@@ -102,8 +102,8 @@ interface DamagedDescriptor {
 }
 
 /**
- * Lists the damaged descriptors that can be repaired now or, on a stale server, once it is fenced. A descriptor never
- * changes, so any descriptor with the same digest is the original.
+ * Lists the damaged descriptors that can be repaired. A stale server must be fenced before the repair. A descriptor
+ * never changes, so any descriptor with the same digest is the original.
  */
 export function damagedDescriptors(
   { servers }: ClusterState,

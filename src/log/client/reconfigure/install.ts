@@ -96,9 +96,9 @@ function unknown(to: Chain, cause: PortError): DrError {
 }
 
 /**
- * Step 4. If the predecessor's rule requires a snapshot, it must be in the repository before the activation. Only then
- * can a recovery that occupies the next version conclude that a loglet that the repository does not list was never
- * active.
+ * Step 4. If the predecessor's rule requires a snapshot, the snapshot must be in the repository before the activation.
+ * A recovery relies on this order: once it occupies the next version, it concludes that any loglet missing from the
+ * repository was never active.
  */
 export async function snapshotInstalled(
   ctx: LogContext,

@@ -108,8 +108,8 @@ async function installAndComplete(
     return { outcome: 'installed', chain: current, sealed };
   }
   await learned;
-  // A trim took the version: the last loglet is unchanged, and no successor has won. Our loglet stays an orphan until
-  // its index has a winner.
+  // A trim won the race for this version, so the last loglet is unchanged and has no successor yet. Our loglet stays an
+  // orphan until another loglet is installed at its index.
   if (lastSegment(current).logletId === lastSegment(chain).logletId) return 'again';
   const adopted = await superseded(ctx, current);
   await dropOrphan(ctx, adopted.chain, { descriptor });

@@ -71,9 +71,9 @@ function answerOf({ serverId, state }: Copy) {
 }
 
 /**
- * Returns the successor that a close record names, unless it predates this generation. If the chain lacks such an older
- * successor, a recovery left it out, with consent and behind the fence. The chain has overruled that record rather than
- * fallen behind it, so the log must be able to continue.
+ * Returns the successor that a close record names, unless that successor predates this generation. If the chain lacks
+ * an older successor, a recovery left it out after fencing, with the operator's consent. The chain then overrules the
+ * close record and is not outdated, so the log must be able to continue.
  */
 function closedBy({ generationStart }: Chain, copies: readonly Copy[]): LogletId | undefined {
   const successors = copies.flatMap(({ state }) => state.close?.successor ?? []);

@@ -15,7 +15,7 @@ type Stores = Descriptor['stores'];
 export interface SiblingCheck {
   /** The `stores` of the new descriptor: none of them holds a loglet that competes with the chain. */
   readonly stores: Stores;
-  /** An installed successor of the chain's last loglet. It shows that the chain in hand is outdated. */
+  /** An installed successor of the chain's last loglet. It shows that the caller's chain is outdated. */
   readonly successor?: LogletId;
 }
 
@@ -37,7 +37,8 @@ interface SiblingCheckInput {
 export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): Promise<SiblingCheck> {
   const { chain, reachable, lastCopies } = input;
   const last = lastSegment(chain);
-  // A loglet that is open on a commit quorum was never sealed and has no successor, so the previous check still holds for its stores.
+  // A loglet that is open on a commit quorum was never sealed and has no successor. The stores that were checked when
+  // it was provisioned therefore need no new check.
   const hasNoSuccessor = input.isEndDecided || showsUnsealed(last, lastCopies);
   const inherited = hasNoSuccessor ? (lastCopies[0]?.state.descriptor.stores ?? last.nodeset) : [];
   const known = new Set(inherited.map(({ storeId }) => storeId));

@@ -151,8 +151,9 @@ function merged<Item, Result>(
 }
 
 /**
- * Ignores an error response that had no effect, because it may concern only one of the merged calls, or only their
- * number. An error with a cause is a network failure, which separate requests would only repeat.
+ * Ignores an error response that had no effect, because etcd may have rejected only one of the merged calls, or the
+ * number of calls. An error with a `cause` is a network failure and is rethrown, because separate requests would fail
+ * too.
  */
 function ignoreRejection(error: unknown): undefined {
   if (!(error instanceof EtcdError && error.effect === 'notDone' && error.cause === undefined)) throw error;

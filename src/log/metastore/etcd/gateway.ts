@@ -105,7 +105,7 @@ export class EtcdGateway {
       const fits = (quota: bigint | undefined): boolean =>
         quota !== undefined && (quota === 0n || dbSize + BigInt(sizeBytes) < quota);
       if (fits(this.#quotas.get(endpoint))) return;
-      // Read it again before refusing, because the operator may have raised it.
+      // Read the quota again before refusing, because the operator may have raised it.
       this.#quotas.set(endpoint, await this.readQuota(endpoint));
       if (!fits(this.#quotas.get(endpoint))) throw refusal(429, `${endpoint}: database space exceeded`);
     });
@@ -146,7 +146,8 @@ export class EtcdGateway {
         if (!mayGoOn(error)) throw error;
         // Of several failures, prefer one that is more specific than "unreachable".
         if (failure === undefined || error.reason !== 'unreachable') failure = error;
-        // Each further endpoint could cost another timeout. None can be skipped: etcd may have members that are not configured.
+        // Ask the remaining endpoints concurrently, because each could cost another timeout. None can be skipped: etcd
+        // may have members that are not configured.
         if (error.effect === 'lost')
           return await this.#askRemaining(attempt, {
             from: place + 1,
@@ -158,7 +159,7 @@ export class EtcdGateway {
     throw failure ?? new EtcdError('notDone', 'unreachable', 'no endpoint is configured');
   }
 
-  /** Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. Only reads get here. */
+  /** Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. It is used only for reads. */
   async #askRemaining<T>(
     attempt: (endpoint: string) => Promise<T>,
     { from, to, failure }: { readonly from: number; readonly to: number; readonly failure: EtcdError },

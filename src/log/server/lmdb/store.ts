@@ -224,7 +224,7 @@ export class Reserve {
     this.#isFull &&= !this.#hasRoom(usedBytes);
     if (this.#isFull) return 'none';
     const { bavail, blocks, bsize } = statfsSync(this.#path);
-    // Report at worst `little`: entries are accepted as long as the file has room, however full the disk is.
+    // Never report `none` here: entries are accepted as long as the file has room, however full the disk is.
     return roomIn({ free: bavail * bsize, all: blocks * bsize }) && 'little';
   }
 

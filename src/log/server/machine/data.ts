@@ -24,8 +24,8 @@ import {
 
 /**
  * Adds entries that a sequencer sends. The order of the checks follows `protocol.md` §3: a sealed copy refuses
- * *everything*, even a retransmission of entries that it holds. Otherwise a retransmission to copies that were repaired
- * by a client that lost a reconfiguration race would be acknowledged outside the chain.
+ * *everything*, even a retransmission of entries that it holds. A client may have repaired those entries into the copy
+ * and then lost the reconfiguration race. Accepting the retransmission would acknowledge entries outside the chain.
  */
 export function store(view: View, command: Commands['store']): Step<Replies['store']> {
   const barred = enterData(view);

@@ -69,8 +69,8 @@ function adopt(view: View, { generation }: Commands['adopt']): Step<Replies['ado
 function admit(view: View, { generation, storeId }: Commands['admit']): Step<Replies['admit']> {
   const server = view.server();
   if (server.retired) return refuse({ code: 'retired' });
-  // The operator inspected one specific store. The disk may have been replaced since, and the new one lacks different
-  // data.
+  // The operator decided to admit one specific store. If the disk has been replaced since, that decision does not cover
+  // the new disk, which lacks different data.
   if (server.storeId !== storeId) return refuse({ code: 'wrongStore', held: server.storeId });
   if (server.generation !== undefined) {
     if (sameGeneration(server.generation, generation)) return done(server);
@@ -102,9 +102,9 @@ function retire(view: View, { generation, storeId, pledged }: Commands['retire']
 }
 
 /**
- * Records the trim point, then discards the entries below it. A trim point never decreases, unless a recovery that did
- * not know of it continued the log below it. A trim point from an earlier generation therefore no longer deletes
- * anything.
+ * Records the trim point, then discards the entries below it. The trim point never decreases, with one exception: a
+ * recovery that did not know of the trim may have continued the log below it. A trim point from an earlier generation
+ * therefore no longer deletes anything.
  */
 function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   const entered = enterControl(view, command.generation);

@@ -31,8 +31,8 @@ function findCopy(view: View, logletId: LogletId): LogletRecord | Refusal {
 }
 
 /**
- * Ignores a close that accepted a loss. If the server returns, the entries that the operator gave up belong to no log,
- * but can still be saved.
+ * Returns the record without its close record, if that close accepted a loss. The entries that the operator gave up
+ * belong to no log, but they can still be saved from a server that returns.
  */
 function asOpen(held: LogletRecord): LogletRecord {
   if (held.close?.lossAccepted !== true) return held;

@@ -123,7 +123,7 @@ export type Row = z.infer<typeof rowSchema>;
 export const pageSchema = z.strictObject({
   /** Covers everything in the page's loglets except `checkedTo`. */
   fingerprint: fingerprintSchema,
-  /** The JSON texts of the parts that this page uses first. */
+  /** The JSON texts of the parts that this page introduces. */
   parts: z.array(z.string()),
   rows: z.array(rowSchema),
 });
