@@ -21,12 +21,12 @@ function casesOf(dangers: Dangers): Case[] {
 }
 
 const SETTINGS: readonly [string, Dangers][] = [
-  ['racing reconfigurers and silent servers', CALM],
-  ['and disks that are replaced', { ...CALM, wipes: true }],
-  ['and trims', { ...CALM, trims: true }],
-  ['and disks, trims and damaged records', { wipes: true, trims: true, damage: true }],
-  ['and earlier recoveries that were proven', { ...CALM, trims: true, recoveries: 'proven' }],
-  ['and earlier recoveries that an operator accepted', { ...CALM, recoveries: 'accepted' }],
+  ['racing reconfigurers and unreachable servers', CALM],
+  ['replaced disks', { ...CALM, wipes: true }],
+  ['trims', { ...CALM, trims: true }],
+  ['replaced disks, trims and damaged records', { wipes: true, trims: true, damage: true }],
+  ['trims and earlier proven recoveries', { ...CALM, trims: true, recoveries: 'proven' }],
+  ['earlier recoveries that an operator accepted', { ...CALM, recoveries: 'accepted' }],
 ];
 
 describe.each(SETTINGS)('generated histories with %s', (_, dangers) => {

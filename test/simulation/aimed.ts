@@ -65,7 +65,7 @@ export const AIMED: Readonly<Record<string, Profile>> = {
     aim: (_, rng) => ({ operators: 2, twins: true, silent: rng.chance(0.7) ? 0 : 1, recoveryKills: 0 }),
   },
   newdisk: {
-    about: 'behind the fence a disk is replaced, and stands on the side of an old control plane that goes on',
+    about: 'a disk is replaced after the fence, and an old control plane that still runs can reach it',
     servers: [3, 4],
     logs: 1,
     segments: [12, 16],
@@ -88,7 +88,7 @@ export const AIMED: Readonly<Record<string, Profile>> = {
   },
   undecided: {
     about:
-      'of the last loglet only a member answers that the activation did not reach; those who have it are silent',
+      'the only reachable member of the last loglet missed its activation; the others are unreachable',
     servers: [4, 5],
     logs: 1,
     segments: [2, 4],
@@ -132,7 +132,7 @@ export const AIMED: Readonly<Record<string, Profile>> = {
   },
   rollback: {
     about:
-      'an old copy of the register is restored while the servers of the newer loglets are down; the log goes on, and the MetaStore is lost',
+      'an old copy of the register is restored while the servers of the newer loglets are down; the log continues, and the MetaStore is lost',
     servers: [5, 8],
     logs: 1,
     segments: [1, 3],

@@ -245,7 +245,7 @@ export const MUTATIONS: readonly Mutation[] = [
     edits: [{ code: 'await assertDetermined(ctx, chain, trimPoint);', instead: '' }],
   },
   {
-    name: 'go on where another process gave positions, and overwrite',
+    name: 'continue after another process assigned positions, and overwrite them',
     profiles: ['quorums', 'disks'],
     edits: [
       {

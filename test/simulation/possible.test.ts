@@ -34,8 +34,8 @@ function judge(dangers: Dangers) {
 }
 
 describe.each([
-  ['racing reconfigurers and silent servers', CALM],
-  ['and disks that are replaced', { ...CALM, wipes: true }],
+  ['racing reconfigurers and unreachable servers', CALM],
+  ['replaced disks', { ...CALM, wipes: true }],
 ])('all worlds that the evidence allows, with %s', (_, dangers) => {
   const judged = judge(dangers);
   test('a proven chain is correct in every world', () => {

@@ -120,7 +120,7 @@ export const PROFILES: Readonly<Record<string, Profile>> = {
     repositoryRot: true,
   },
   oldplane: {
-    about: 'an old control plane, alive and cut off from the operator, goes on with its own clients',
+    about: 'an old control plane is cut off from the operator and keeps serving its own clients',
     servers: [3, 6],
     logs: 1,
     segments: [1, 4],
@@ -134,7 +134,7 @@ export const PROFILES: Readonly<Record<string, Profile>> = {
   },
   worst: {
     about:
-      'the disaster at the very activation of the last loglet; who knows of it is silent or has a new disk',
+      'disaster strikes as the last loglet is activated; servers that know it are unreachable or wiped',
     servers: [3, 5],
     logs: 1,
     segments: [2, 4],

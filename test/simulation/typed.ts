@@ -76,7 +76,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     chore(world, typist, ({ cluster, journal }) =>
       verb === 'dismiss'
         ? dismissed(cluster, journal, { logId: logId as never, logletId: logletId as never })
-        : Promise.reject(new Error(`nobody proposes log ${verb}`)),
+        : Promise.reject(new Error(`unexpected advice: log ${verb}`)),
     ),
   // These commands are read-only.
   doctor: () => Promise.resolve(),

@@ -53,7 +53,7 @@ describeWith('etcd', 'an etcd with users', () => {
   test.each([
     ['a wrong password', { user: { ...user, password: 'guess' } }, /invalid user ID or password/],
     ['no user', {}, /user name is empty/],
-    ['a prefix beyond the role', { user, prefix: '/theirs' }, /permission denied/],
+    ['a prefix that the role may not access', { user, prefix: '/theirs' }, /permission denied/],
   ])('%s: is denied with a non-transient error', async (_, given, message) => {
     const store = etcd.store({ prefix: '/dr', ...given });
     const denied = { failure: 'denied', isTransient: false, message: expect.stringMatching(message) };

@@ -135,7 +135,7 @@ async function finish(
   story.tell(`run anew: exit ${again.code} ${brief(again)}`);
   // Exit code 3 means that the command finished but something else needs attention. The caller checks the result.
   if (again.code !== 0 && again.code !== 3)
-    throw new Error(`run anew it does not succeed: ${again.stdout}${again.stderr}`);
+    throw new Error(`the rerun failed: ${again.stdout}${again.stderr}`);
 }
 
 async function lastUnfinished(world: World): Promise<string | undefined> {

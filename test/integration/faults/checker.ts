@@ -43,7 +43,7 @@ export async function violations(world: World, before: Chain): Promise<string[]>
   }
   for (const [position, text] of world.ledger.entries)
     if (!served.has(position))
-      found.push(`§7.1: position ${position} ("${text}") was acknowledged, and nobody serves it`);
+      found.push(`§7.1: position ${position} ("${text}") was acknowledged, but no server serves it`);
   return found;
 }
 

@@ -166,9 +166,9 @@ describe('a planned rebuild', () => {
   const claimed = { number: 2, recoveryId: recoveryId('01HF7YAT00000000000000AAAA') };
 
   it.each([
-    ['no repository was made there yet', undefined, {}],
+    ['the repository is not initialized yet', undefined, {}],
     ['another claim is damaged', 3, {}],
-    ['the repository is not to be used', undefined, { extra: { useRepository: false } }],
+    ['use of the repository is turned off', undefined, { extra: { useRepository: false } }],
   ])(
     'succeeds after an interrupted run claimed a generation number, when %s',
     async (_, damaged, request) => {

@@ -192,8 +192,8 @@ describe('seal', () => {
 });
 
 describe.each([
-  { name: 'a member lost', start: startWithOneLost, consent: {} },
-  { name: 'beyond quorum, loss accepted', start: beyondQuorum, consent: LOSS },
+  { name: 'one member lost', start: startWithOneLost, consent: {} },
+  { name: 'quorum lost, data loss accepted', start: beyondQuorum, consent: LOSS },
 ])('a seal that is killed and resumed ($name)', ({ start, consent }) => {
   it.each([false, true])(
     'ends in the same state when killed at any call (the last call took effect: %s)',

@@ -94,7 +94,7 @@ describe('a playbook for a different disaster is refused, and the error names th
           right: ['log-stuck'],
         },
         {
-          what: 'an old copy of the MetaStore was put back',
+          what: 'an old copy of the MetaStore was restored',
           make: async (sandbox) => {
             await sandbox.must(0, 'sandbox', 'copy-metastore');
             await apply(sandbox, 'reconfigure', '1');
@@ -108,7 +108,7 @@ describe('a playbook for a different disaster is refused, and the error names th
           right: ['metastore-lost'],
         },
         {
-          what: 'positions are on silent servers only',
+          what: 'positions are on unreachable servers only',
           make: async (sandbox) => {
             await apply(sandbox, 'rebuild-metastore');
             await sandbox.here(0, ['verify', '--apply']);
@@ -138,7 +138,7 @@ describe('a playbook for a different disaster is refused, and the error names th
       ['--repo', 'file:///REPO', '--durability', 'count:2'],
       [
         {
-          what: 'only silent servers know where the log ends',
+          what: 'only unreachable servers know where the log ends',
           make: async (sandbox) => {
             const [one = '', two = ''] = await lastNodeset(sandbox);
             await sandbox.must(0, 'sandbox', 'kill', one, two);

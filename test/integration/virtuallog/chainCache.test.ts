@@ -89,8 +89,8 @@ describe('a client that starts with an old chain while the MetaStore is down', (
 });
 
 test.each([
-  { name: 'cut short', text: '{"clusterId": "0000' },
-  { name: 'of another form', text: '{"segments": []}' },
+  { name: 'truncated', text: '{"clusterId": "0000' },
+  { name: 'in the wrong format', text: '{"segments": []}' },
   { name: 'empty', text: '' },
 ])('a cache that is $name is ignored with a warning', async ({ text }) => {
   const cluster = await TestCluster.start();

@@ -15,18 +15,23 @@ test.each([
   ],
   ['a flag before the command', ['--config', 'sandbox', 'assess'], 'assess', '--config sandbox'],
   [
-    'the sandbox itself',
+    'the sandbox up command',
     ['sandbox', 'up', '--metastore', 'etcd', '--dir', 'x/'],
     'assess',
     '--config x/vlog-dr.yaml',
   ],
   [
-    'own playbooks',
+    'custom playbook directories',
     ['playbook', 'list', '--playbooks', 'a', '--playbooks=b'],
     'guide',
     '--playbooks a --playbooks b',
   ],
-  ['own playbooks, elsewhere', ['guide', '--playbooks', 'own', ...LAB], 'assess', LAB.join(' ')],
+  [
+    'custom playbooks, which the next command does not use',
+    ['guide', '--playbooks', 'own', ...LAB],
+    'assess',
+    LAB.join(' '),
+  ],
 ])('carries the typed flags over to the next command: %s', (_, argv, next, flags) => {
   expect(pasteable(`Next: \`vlog-dr ${next}\``, typedIn(argv))).toBe(`Next: \`vlog-dr ${next} ${flags}\``);
 });

@@ -36,7 +36,7 @@ describe('chain validation', () => {
     ['its first segment trimmed away', trimChain(sound, 10n)],
     ['an archive of a whole segment', archived([10n, 20n])],
     ['an archive with a hole', archived([10n, 12n], [15n, 20n])],
-    ['a later copy of a segment that has ended', changed(1, { copies: elsewhere })],
+    ['a later copy of a closed segment', changed(1, { copies: elsewhere })],
   ])('accepts a chain with %s', (_, chain) => {
     expect(chainProblems(chain)).toEqual([]);
   });
@@ -61,7 +61,7 @@ describe('chain validation', () => {
 
   test.each<[string, Chain]>([
     ['begins before its segment', archived([9n, 12n], [15n, 20n])],
-    ['ends behind its segment', archived([10n, 12n], [15n, 21n])],
+    ['ends after its segment', archived([10n, 12n], [15n, 21n])],
     ['is empty', archived([15n, 15n])],
   ])('rejects an archive if one of its spans %s', (_, chain) => {
     expect(chainProblems(chain)).toEqual(['The archive of segment 1 holds positions outside the segment.']);
@@ -81,9 +81,9 @@ test.each([
 describe('a later version of a chain', () => {
   test.each<[string, Chain]>([
     ['end the last segment', extended(sound)],
-    ['leave out what ends at the trim point', trimChain(sound, 10n)],
-    ['make a segment an archive', archived([10n, 20n])],
-    ['name later copies', changed(1, { copies: elsewhere })],
+    ['omit a segment that ends at the trim point', trimChain(sound, 10n)],
+    ['turn a segment into an archive', archived([10n, 20n])],
+    ['add later copies', changed(1, { copies: elsewhere })],
     ['accept a loss', changed(2, { loss: { from: 25n, fencedOutside: [], reason: '' } })],
   ])('may %s', (_, later) => {
     expect(rewrittenSegments(sound, later)).toEqual([]);

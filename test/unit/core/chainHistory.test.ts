@@ -15,19 +15,19 @@ const recovered = {
 const fork = [1, 2, 3, 4, 5].reduce((chain) => extended(chain, 77n), at(3));
 
 test.each<[string, Chain | undefined, Chain | undefined, string]>([
-  ['empty, and nobody remembers one', undefined, undefined, 'same'],
+  ['both are absent', undefined, undefined, 'same'],
   ['empty', undefined, at(4), 'lost'],
-  ['a first one', at(1), undefined, 'newer'],
-  ['the same', at(4), at(4), 'same'],
-  ['the next', at(5), at(4), 'newer'],
-  ['a later one', at(6), at(2), 'newer'],
-  ['an older one', at(3), at(4), 'older'],
-  ['another of the same version', { ...at(4), trimPoint: 1n }, at(4), 'diverged'],
-  ['higher, and another history', fork, at(6), 'diverged'],
-  ['higher, with a trim point that went back', at(6), { ...at(5), trimPoint: 1n }, 'diverged'],
-  ['higher, with what was last trimmed away since', trimChain(at(6), 45n), at(2), 'newer'],
-  ['of a recovery', recovered, at(6), 'newer'],
-  ['of the generation before a recovery', at(6), recovered, 'older'],
+  ['no chain is remembered', at(1), undefined, 'newer'],
+  ['the same chain', at(4), at(4), 'same'],
+  ['the next version', at(5), at(4), 'newer'],
+  ['a later version', at(6), at(2), 'newer'],
+  ['an older version', at(3), at(4), 'older'],
+  ['a different chain with the same version', { ...at(4), trimPoint: 1n }, at(4), 'diverged'],
+  ['a higher version with a different history', fork, at(6), 'diverged'],
+  ['a higher version with a lower trim point', at(6), { ...at(5), trimPoint: 1n }, 'diverged'],
+  ['a higher version that trimmed the last remembered segment', trimChain(at(6), 45n), at(2), 'newer'],
+  ['a recovered chain', recovered, at(6), 'newer'],
+  ['a chain from before a recovery', at(6), recovered, 'older'],
 ])('compares a register with the remembered chain: %s', (_, register, remembered, state) => {
   expect(registerState(register, remembered)).toBe(state);
 });

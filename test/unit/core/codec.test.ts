@@ -47,7 +47,7 @@ describe('a register', () => {
   });
 
   test.each([
-    ['is cut short', stored(chain).slice(0, -1), 'It is not JSON.'],
+    ['is truncated', stored(chain).slice(0, -1), 'It is not JSON.'],
     [
       'was changed',
       stored({ ...chain, trimPoint: 1n }, chainDigest(chain)),

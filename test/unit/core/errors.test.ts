@@ -49,7 +49,7 @@ test.each<[string, unknown, string]>([
   ['several lines', new Error(' It failed:\n\tno route\n'), 'It failed: no route.'],
   ['a long message', new Error('x'.repeat(1_000)), `${'x'.repeat(300)}.`],
   ['an error without a message', new RangeError(), 'RangeError.'],
-  ['what is no error', 503, '503.'],
+  ['a thrown value that is not an Error', 503, '503.'],
 ])('causeOf returns one sentence on one line for %s', (_, thrown, sentence) => {
   expect(causeOf(thrown)).toBe(sentence);
 });

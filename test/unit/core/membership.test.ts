@@ -60,7 +60,7 @@ describe('the stores of a server', () => {
     ['the nodeset of a segment', (world) => remembers(world, { nodeset: [earlier] })],
     ['the later copies of a segment', (world) => remembers(world, { copies: [earlier] })],
     ['the nodeset of a descriptor', (world) => world.forge('s2', 'A', { nodeset: [earlier] })],
-    ['the stores that a descriptor saw', (world) => world.forge('s2', 'A', { stores: [earlier] })],
+    ['the store list of a descriptor', (world) => world.forge('s2', 'A', { stores: [earlier] })],
     [
       'the lineage of a descriptor',
       (world) => world.forge('s2', 'A', { lineage: [{ ...lastSegment(world.chain), nodeset: [earlier] }] }),

@@ -124,10 +124,20 @@ describe('a loglet on s1, s2 and s3, of six servers', () => {
     .map(({ id, location }) => ({ serverId: id, storeId: storeId(id), location }));
 
   test.each<[string, Durability, string[], { rebuildProven: boolean; atRisk: boolean }]>([
-    ['a commit quorum is left', MAJORITY, ['s1', 's4', 's5'], { rebuildProven: true, atRisk: false }],
-    ['the lost cannot hide a successor', ALL, ['s1', 's4'], { rebuildProven: true, atRisk: false }],
-    ['the lost can hide a successor', ALL, ['s1', 's4', 's5'], { rebuildProven: false, atRisk: false }],
-    ['no seal quorum is left', MAJORITY, ['s1', 's2'], { rebuildProven: false, atRisk: true }],
+    ['a commit quorum survives', MAJORITY, ['s1', 's4', 's5'], { rebuildProven: true, atRisk: false }],
+    [
+      'the lost servers could not host an unseen successor',
+      ALL,
+      ['s1', 's4'],
+      { rebuildProven: true, atRisk: false },
+    ],
+    [
+      'the lost servers could host an unseen successor',
+      ALL,
+      ['s1', 's4', 's5'],
+      { rebuildProven: false, atRisk: false },
+    ],
+    ['no seal quorum survives', MAJORITY, ['s1', 's2'], { rebuildProven: false, atRisk: true }],
   ])('gets the right rebuildProven and atRisk results when %s', (_, durability, ids, expected) => {
     const loglet = { nodeset, durability, universe, nextRules: [rule(3, durability)] };
     const lost = new Set(ids.map(serverId));

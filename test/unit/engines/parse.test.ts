@@ -99,7 +99,7 @@ const SHAPES: [what: string, change: (text: string) => string, path: string, sai
     'secretAccessKey',
     'a secret that does not belong in this file',
   ],
-  ['an id that is no UUID', (text) => text.replace(/id: 0b5f.*}/, 'id: x}'), 'cluster.id', 'a UUID | "x"'],
+  ['an id that is not a UUID', (text) => text.replace(/id: 0b5f.*}/, 'id: x}'), 'cluster.id', 'a UUID | "x"'],
   [
     'no servers',
     (text) => `${text.split('logServers')[0]}logServers: []`,
@@ -113,9 +113,14 @@ const SHAPES: [what: string, change: (text: string) => string, path: string, sai
     'without user',
   ],
   ['neither dir nor endpoints', (text) => text.replace(/, endpoints.*}/, '}'), 'metaStore', 'neither'],
-  ['a policy that is none', (text) => `${text}durability: most\n`, 'durability', '"most"'],
+  ['an unknown durability policy', (text) => `${text}durability: most\n`, 'durability', '"most"'],
   ['more copies than servers', (text) => `${text}durability: count:9\n`, 'durability', '9 copies do not fit'],
-  ['a strange repository', (text) => `${text}repository: {url: 'ftp://x/y'}\n`, 'repository.url', 's3://'],
+  [
+    'an unsupported repository URL',
+    (text) => `${text}repository: {url: 'ftp://x/y'}\n`,
+    'repository.url',
+    's3://',
+  ],
   [
     'a location with a space',
     (text) => text.replace('eu/a/1', 'eu a'),

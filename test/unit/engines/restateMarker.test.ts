@@ -24,7 +24,7 @@ test.each<[string, string, string | Buffer, number]>([
   ['as text', '000004.log', `x${MARK}x`, 3],
   ['compressed in a log', '000004.log', Buffer.from(LOG, 'base64'), 3],
   ['compressed in a table', '000009.sst', Buffer.from(TABLE, 'base64'), 2],
-  ['beside records that look like it', '000004.log', `${MARK} {"id":5,"created_at":"2026-12-17"}`, 3],
+  ['next to similar records', '000004.log', `${MARK} {"id":5,"created_at":"2026-12-17"}`, 3],
 ])('finds the node id in the log-store when it is stored %s', async (_, file, content, nodeId) => {
   await writeFile(join(dir, 'n1', 'log-store', file), content);
   expect(await readMarker(dir)).toMatchObject({ nodeId, nodeName: 'n1' });

@@ -48,51 +48,59 @@ const fits = (given: Given) => fitting(playbooks, assessment(given)).map(({ id }
 
 describe('the playbook chosen for a Restate cluster', () => {
   it.each<[string, Given, string[]]>([
-    ['nothing wrong', {}, []],
+    ['when nothing is wrong', {}, []],
     [
-      'the store is lost, a node remembers',
+      'when the store is lost and a node is still joined',
       { health: 'lost', findings: ['METASTORE_LOST'], joined: 1 },
       ['restate-metadata-lost'],
     ],
     [
-      'the store is lost, nobody remembers',
+      'when the store is lost and no node is joined',
       { health: 'lost', findings: ['METASTORE_LOST'], joined: 0 },
       ['restate-awaiting-provisioning'],
     ],
     [
-      'the etcd is empty',
+      'when etcd is empty',
       { kind: 'etcd', health: 'lost', findings: ['METASTORE_LOST'] },
       ['restate-etcd-lost'],
     ],
     [
-      'the etcd is gone, and nobody remembers',
+      'when etcd is unreachable and no node is joined',
       { kind: 'etcd', health: 'lost', findings: ['METASTORE_LOST', 'METASTORE_UNREACHABLE'], joined: 0 },
       ['restate-etcd-lost'],
     ],
     [
-      'every node is gone',
+      'when every node is lost',
       { health: 'lost', findings: ['METASTORE_LOST', 'SERVER_UNREACHABLE'], joined: 0 },
       ['restate-awaiting-provisioning', 'restate-cluster-lost', 'restate-point-in-time'],
     ],
-    ['nodes are silent', { findings: ['SERVER_UNREACHABLE'], joined: 2 }, ['restate-logserver-lost']],
     [
-      'so many that a log cannot be sealed',
+      'when some nodes are unreachable',
+      { findings: ['SERVER_UNREACHABLE'], joined: 2 },
+      ['restate-logserver-lost'],
+    ],
+    [
+      'when too many nodes are unreachable to seal a log',
       { findings: ['LOGLET_UNSEALABLE', 'SERVER_UNREACHABLE'], joined: 1, writable: false },
       ['restate-logserver-lost'],
     ],
     [
-      'copies are missing since nodes were given up',
+      'when a segment is under-replicated',
       { findings: ['SEGMENT_UNDER_REPLICATED'] },
       ['restate-fewer-copies'],
     ],
-    ['a log is sealed', { findings: ['LOG_STUCK_SEALED'], writable: false }, ['restate-log-stuck']],
     [
-      'a log is sealed, and only silent nodes know its end',
+      'when a log is stuck sealed',
+      { findings: ['LOG_STUCK_SEALED'], writable: false },
+      ['restate-log-stuck'],
+    ],
+    [
+      'when a log is stuck sealed and its loglet is unsealable',
       { findings: ['LOGLET_UNSEALABLE', 'LOG_STUCK_SEALED'], writable: false },
       ['restate-logserver-lost'],
     ],
     [
-      'somebody has provisioned anew: nothing is proposed on top of it',
+      'does not exist when the cluster was provisioned again',
       { health: 'lost', findings: ['METASTORE_LOST', 'WRONG_CLUSTER'], joined: 1 },
       [],
     ],

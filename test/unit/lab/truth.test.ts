@@ -49,24 +49,28 @@ describe('a drill passes', () => {
 
 describe('a drill fails', () => {
   it.each([
-    ['an entry is gone that no plan had spoken of', { lost: [0n] }, 'no plan reported them, the first at 0'],
+    ['an entry is lost that no plan reported', { lost: [0n] }, 'no plan reported them, the first at 0'],
     [
-      'one of two that are gone was not stated',
+      'only one of two lost entries was reported',
       { lost: [0n, 1n], stated: [{ from: 1n, to: 2n }], loss: 'as stated' as const },
       '1 acknowledged entries are gone although no plan',
     ],
     [
-      'nothing had to be lost, stated or not',
+      'a loss was reported but the scenario allows none',
       { lost: [2n], stated: [{ from: 0n }] },
       'this scenario allows no loss',
     ],
-    ['it was proven and should not be', { expected: 'unproven' as const }, 'should have been unproven'],
-    ['it was not proven and should be', { verdict: 'unproven' as const }, 'should have been proven'],
     [
-      'the playbook was left before its end',
-      { ended: 'stopped by decision' },
-      'ended as "stopped by decision"',
+      'the recovery is proven but should be unproven',
+      { expected: 'unproven' as const },
+      'should have been unproven',
     ],
+    [
+      'the recovery is unproven but should be proven',
+      { verdict: 'unproven' as const },
+      'should have been proven',
+    ],
+    ['the playbook was stopped early', { ended: 'stopped by decision' }, 'ended as "stopped by decision"'],
   ])('when %s', (_, change, problem) => {
     const { ok, problems } = judged(change);
     expect(ok).toBe(false);
@@ -76,9 +80,9 @@ describe('a drill fails', () => {
 
 describe('the longest time without an acknowledgement', () => {
   it.each([
-    ['begins with the last one before the disaster', [90, 400, 500], 310],
-    ['is not one that was over before the disaster', [0, 80, 120, 300, 500], 200],
-    ['lasts to the end where none comes any more', [90, 150], 350],
+    ['starts at the last acknowledgement before the disaster', [90, 400, 500], 310],
+    ['ignores a gap that ended before the disaster', [0, 80, 120, 300, 500], 200],
+    ['lasts until the end if acknowledgements never resume', [90, 150], 350],
   ])('%s', (_, times, expected) => {
     expect(longestSilence(times, { from: 100, to: 500 })).toBe(expected);
   });

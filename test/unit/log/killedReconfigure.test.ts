@@ -8,14 +8,14 @@ const WRITTEN = ['a', 'b', 'c'];
 
 /** The scenarios in which a client is killed at each of its calls. */
 const WORLDS: readonly { name: string; world: World; hurt: (cluster: TestCluster) => Promise<void> }[] = [
-  { name: 'healthy, all', world: {}, hurt: async () => {} },
+  { name: 'healthy cluster, durability all', world: {}, hurt: async () => {} },
   {
-    name: 'required snapshots, the sequencer dead, all',
+    name: 'required snapshots, dead sequencer, durability all',
     world: { snapshots: 'required' },
     hurt: async (cluster) => (await cluster.sequencer()).kill(),
   },
   {
-    name: 'a member that lags, majority',
+    name: 'lagging member, durability majority',
     world: { durability: { kind: 'majority' } },
     hurt: letOneLag,
   },
@@ -75,8 +75,8 @@ async function mustBeClosed(cluster: TestCluster): Promise<void> {
 
 describe.each(WORLDS)('a reconfiguration that is killed ($name)', (world) => {
   test.each([
-    { lastHappens: false, when: 'before a call reached anybody' },
-    { lastHappens: true, when: 'when a call was done and not answered' },
+    { lastHappens: false, when: 'killed before the call was delivered' },
+    { lastHappens: true, when: 'killed after the call took effect' },
   ])('is completed by the next client, whichever call was the last: $when', async ({ lastHappens }) => {
     const written = world.hurt === letOneLag ? [...WRITTEN, 'late'] : WRITTEN;
     let calls = 0;

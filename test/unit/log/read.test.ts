@@ -88,8 +88,8 @@ describe('reading', () => {
   });
 
   test.each([
-    { name: 'damaged everywhere', code: 'E_CORRUPT', hurt: 'damage' },
-    { name: 'on servers that do not answer', code: 'E_UNREACHABLE', hurt: 'kill' },
+    { name: 'that is damaged on every copy', code: 'E_CORRUPT', hurt: 'damage' },
+    { name: 'on unreachable servers', code: 'E_UNREACHABLE', hurt: 'kill' },
     { name: 'on wiped disks', code: 'E_POSITIONS_LOST', hurt: 'wipe' },
   ] as const)('a position $name fails with $code', async ({ code, hurt }) => {
     const cluster = await TestCluster.start({ servers: 6 });

@@ -68,14 +68,14 @@ test.each<[string, (below: MemoryRepository) => Repository]>([
 const KINDS: readonly (readonly [kind: string, place: RegExp])[] = [
   ['the identity of the repository', /^repository\.json/],
   ['the newest snapshot', /logs\/1\/.*\/0{15}2\.json/],
-  ['the opening of a generation', /logs\/1\/.*\/0{16}\.json/],
+  ['the first snapshot of a generation', /logs\/1\/.*\/0{16}\.json/],
   ['a claim', /\/generations\//],
   ['the configuration', /\/config\//],
   ['entries', /\.entries/],
   ['a manifest', /\/segments\//],
   ['a restore point', /^restore-points\//],
   ['the registers of Restate', /^restate\//],
-  ['the list of what an old key signed', /^kept\//],
+  ['the list of objects that an old key signed', /^kept\//],
 ];
 
 test.each(KINDS)('never uses forged or truncated content that replaces %s', async (_, place) => {

@@ -158,8 +158,8 @@ test('a rebuild saves the new chain in the local chain cache', async () => {
 
 describe('the local chain cache causes no false alarm on a healthy cluster', () => {
   test.each<[string, (chain: Chain) => Chain]>([
-    ['behind the register', (chain) => chain],
-    ['of another cluster', (chain) => ({ ...chain, version: 9, clusterId: 'other' as Chain['clusterId'] })],
+    ['older than the register', (chain) => chain],
+    ['from another cluster', (chain) => ({ ...chain, version: 9, clusterId: 'other' as Chain['clusterId'] })],
   ])('when the cached chain is %s', async (_, change) => {
     const cluster = await TestCluster.start();
     const chainCache = new MemoryChainCache();

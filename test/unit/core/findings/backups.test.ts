@@ -62,9 +62,9 @@ describe('WRONG_REPOSITORY for a log that requires snapshots', () => {
 
   test.each<[string, Partial<Observation>, string]>([
     ['nothing', {}, 'there is no repository at s3://backups'],
-    ['another one', { repository: another }, 'the repository at s3://backups is a different one'],
+    ['a different repository', { repository: another }, 'the repository at s3://backups is a different one'],
     [
-      'another one with a damaged snapshot',
+      'a different repository with a damaged snapshot',
       { repository: another, rejected: [BROKEN] },
       'the repository at s3://backups is a different one',
     ],

@@ -40,11 +40,11 @@ describe('the message of a cause', () => {
   const full = (server: string) => ({ code: 'DISK_FILLING', servers: [server] });
 
   test.each<[string, Partial<Reported>[], string]>([
-    ['keeps the words of a single finding about a log', [{ logId: '1' }], 'Its own words.'],
-    ['keeps the words of a single finding about a server', [full('s1')], 'Its own words.'],
+    ['is unchanged for a single finding about a log', [{ logId: '1' }], 'Its own words.'],
+    ['is unchanged for a single finding about a server', [full('s1')], 'Its own words.'],
     ['counts further findings about the same log', [{ logId: '1' }, { logId: '1' }, { logId: '1' }], more(2)],
     [
-      'speaks of several logs at once',
+      'combines findings about several logs',
       [
         { logId: '1', servers: ['s2'] },
         { logId: '2', servers: ['s1'] },
@@ -52,12 +52,12 @@ describe('the message of a cause', () => {
       'Entries of logs 1 and 2 are damaged on s1 and s2.',
     ],
     [
-      'speaks of several servers at once',
+      'combines findings about several servers',
       [full('s1'), full('s2')],
       'The disks of s1 and s2 are full or almost full.',
     ],
     [
-      'counts the others where the code has no words for several',
+      'counts the other findings if their code has no combined message',
       ['1', '2'].map((logId) => ({ code: 'PARTITION_BROKEN', logId })),
       more(1),
     ],
@@ -68,24 +68,24 @@ describe('the message of a cause', () => {
 
 describe('the command of a cause', () => {
   test.each<[string, (NextCommand | null)[], NextCommand | null]>([
-    ['is none where no finding has one', [null, null], null],
+    ['is null if no finding has a command', [null, null], null],
     [
-      'is the first that a finding has',
+      'comes from the first finding that has a command',
       [null, nextCommand('repair'), nextCommand('verify')],
       nextCommand('repair'),
     ],
     [
-      'names the logs that ask for the same verb, and no other',
+      'lists only the logs that need the same command',
       [null, nextCommand('seal', '1'), nextCommand('reconfigure', '2'), nextCommand('seal', '3')],
       nextCommand('seal', '1', '3'),
     ],
     [
-      'is for all logs where they are too many to type',
+      'uses --all if there are too many logs to list',
       [0, 1, 2, 3, 4].map((log) => nextCommand('reconfigure', `${log}`)),
       nextCommand('reconfigure', '--all'),
     ],
     [
-      'is not merged with others where it has options',
+      'is not merged with other commands if it has options',
       [nextCommand('seal', '0', '--accept-loss', '0'), nextCommand('seal', '1')],
       nextCommand('seal', '0', '--accept-loss', '0'),
     ],

@@ -105,18 +105,23 @@ describe('the repair of a segment', () => {
 
 describe('a copy is completed', () => {
   test.each<[string, Partial<State>, Span[], object[]]>([
-    ['not at all where it is whole', {}, [], []],
-    ['at its tail', { localTail: 6n }, [], [{ missing: span(6n, 10n), damaged: [] }]],
-    ['where it is damaged', { corrupt: [span(2n, 5n)] }, [], [{ damaged: [span(2n, 5n)] }]],
+    ['only if it is incomplete or damaged', {}, [], []],
+    ['by adding its missing tail', { localTail: 6n }, [], [{ missing: span(6n, 10n), damaged: [] }]],
+    ['by repairing its damaged range', { corrupt: [span(2n, 5n)] }, [], [{ damaged: [span(2n, 5n)] }]],
     [
-      'only with what others have',
+      'only with entries that are intact on other servers',
       { corrupt: [span(2n, 5n)] },
       [span(4n, 5n)],
       [{ damaged: [span(2n, 4n)] }],
     ],
-    ['up to the first hole', { localTail: 6n }, [span(8n, 9n)], [{ missing: span(6n, 8n), damaged: [] }]],
     [
-      'past a hole that it was begun without',
+      'up to the first range that is damaged on all other servers',
+      { localTail: 6n },
+      [span(8n, 9n)],
+      [{ missing: span(6n, 8n), damaged: [] }],
+    ],
+    [
+      'past a range that is already marked damaged on every copy',
       { localTail: 6n, corrupt: [span(8n, 9n)] },
       [span(8n, 9n)],
       [{ missing: span(6n, 10n), damaged: [] }],
@@ -151,15 +156,21 @@ describe('a copy is completed', () => {
 
 describe('a new copy', () => {
   test.each<[string, (world: World) => void, Ids, Ids, number]>([
-    ['is not made while all are whole', () => {}, [], [], 0],
-    ['makes up for a replaced disk, on the new one', (world) => world.replaceDisk('s3'), [], ['s3'], 0],
-    ['makes up for a retired store', (world) => retire(world, 's3'), [], ['s4'], 0],
-    ['is not made for a silent server', (world) => world.silence('s3'), [], [], 1],
-    ['is made for a silent server that is named', (world) => world.silence('s3'), ['s3'], ['s4'], 0],
-    ['is made for a named server that answers', () => {}, ['s3'], ['s4'], 0],
-    ['is not put on a named server', (world) => retire(world, 's3'), ['s4'], ['s5'], 0],
+    ['is not made if all copies are intact', () => {}, [], [], 0],
+    ['is put on the new disk after a disk is replaced', (world) => world.replaceDisk('s3'), [], ['s3'], 0],
+    ['replaces the copy on a retired store', (world) => retire(world, 's3'), [], ['s4'], 0],
+    ['is not made for an unreachable server', (world) => world.silence('s3'), [], [], 1],
+    [
+      'is made for an unreachable server that is to be replaced',
+      (world) => world.silence('s3'),
+      ['s3'],
+      ['s4'],
+      0,
+    ],
+    ['is made for a reachable server that is to be replaced', () => {}, ['s3'], ['s4'], 0],
+    ['is not put on a server that is to be replaced', (world) => retire(world, 's3'), ['s4'], ['s5'], 0],
     ['is not put on a store of the nodeset', (world) => world.drop('A', ['s3']), [], ['s4'], 0],
-    ['is not made where no server is left for it', () => {}, ['s2', 's3', 's4', 's5'], ['s6'], 1],
+    ['is made only if an eligible server remains', () => {}, ['s2', 's3', 's4', 's5'], ['s6'], 1],
   ])('%s', (_, accident, replace, newCopies, short) => {
     const world = moved();
     accident(world);
@@ -252,7 +263,7 @@ describe('the planned chain', () => {
 
 test.each([
   ['completed if it reaches the trim point', 4n, { completions: [{ on: 's4' }], newCopies: [] }],
-  ['begun again if it ends below the trim point', 3n, { completions: [], newCopies: ['s4'] }],
+  ['restarted if it ends below the trim point', 3n, { completions: [], newCopies: ['s4'] }],
 ])('an unfinished later copy is %s', (_, localTail, plan) => {
   const world = moved();
   copyTo(world, 's4', { localTail });

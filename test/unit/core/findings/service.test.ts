@@ -45,19 +45,19 @@ describe('the summary of one or two logs includes their positions', () => {
   const MORE = `Log 1 takes appends, and ${READ}. Unreachable servers may hold more entries.`;
 
   test.each<[string, Log, string]>([
-    ['healthy', WELL, `Log 1 takes appends, and ${READ}.`],
-    ['stuck', STUCK, `Log 1 takes no appends, but ${READ}.`],
-    ['empty', EMPTY, 'Log 1 takes appends. It is empty.'],
-    ['out of reach', DARK, 'Log 1 takes no appends, and none of its entries can be read.'],
-    ['with a gap', gapsAt(3n), `Log 1 takes appends, and ${READ}, except for one gap.`],
-    ['with gaps', gapsAt(3n, 5n), `Log 1 takes appends, and ${READ}, except for 2 gaps.`],
-    ['in doubt from an end that nobody confirms', { ...doubtedFrom(10n), tailKind: 'lowerBound' }, MORE],
+    ['for a healthy log', WELL, `Log 1 takes appends, and ${READ}.`],
+    ['for a stuck log', STUCK, `Log 1 takes no appends, but ${READ}.`],
+    ['for an empty log', EMPTY, 'Log 1 takes appends. It is empty.'],
+    ['for an unreachable log', DARK, 'Log 1 takes no appends, and none of its entries can be read.'],
+    ['for a log with one gap', gapsAt(3n), `Log 1 takes appends, and ${READ}, except for one gap.`],
+    ['for a log with several gaps', gapsAt(3n, 5n), `Log 1 takes appends, and ${READ}, except for 2 gaps.`],
+    ['for a log in doubt from an unconfirmed tail', { ...doubtedFrom(10n), tailKind: 'lowerBound' }, MORE],
     [
-      'in doubt from the end that its sequencer confirms',
+      'for a log in doubt from a tail that its sequencer confirms',
       doubtedFrom(10n),
       `Log 1 takes appends, and ${READ}.`,
     ],
-    ['in doubt below that end', doubtedFrom(9n), MORE],
+    ['for a log in doubt from below its confirmed tail', doubtedFrom(9n), MORE],
   ])('%s', (_, log, text) => {
     expect(said([log])).toBe(text);
   });

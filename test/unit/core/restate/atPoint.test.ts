@@ -85,7 +85,7 @@ test('continues a log that was empty at the restore point like any other', () =>
 
 test.each([
   ['does not end with a seal', [segment(0, 0, 1n)], 'log 0 is not paused'],
-  ['has nothing to make a new segment like', [seal(0, 1n)], 'no log has a replicated segment'],
+  ['has no replicated segment to use as a template', [seal(0, 1n)], 'no log has a replicated segment'],
 ])('refuses to continue a chain that %s', (_, segments, why) => {
   const logs = new Map([[0, segments]]);
   expect(() => goneOnAt({ version: 9, logs }, new Map([[0, { unused: 2, thin: [] }]]))).toThrow(why);
@@ -107,7 +107,7 @@ test('lowers the replication of a segment to one copy if two of its three copies
     { ...chain[1], replication: { node: 1 } },
     segment(0, 2, 21n),
   ]);
-  expect(look(copies, 21n).thin, 'behind a snapshot nobody reads it').toEqual([]);
+  expect(look(copies, 21n).thin, 'a segment that a snapshot covers is never read').toEqual([]);
   expect(look([[first], [first, whole], [first, whole]]).thin).toEqual([]);
 });
 

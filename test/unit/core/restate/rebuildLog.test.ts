@@ -34,8 +34,8 @@ describe('a segment end that a register records', () => {
   });
 
   test.each([
-    ['the log-servers hold it to the last record', 'sealed 11/11', [1, 2, 3]],
-    ['silent nodes could hold the rest', 'sealed 8/8', [1]],
+    ['the log-servers hold all records of the segment', 'sealed 11/11', [1, 2, 3]],
+    ['unreachable nodes could hold the remaining records', 'sealed 8/8', [1]],
   ])('reveals no loss if %s', (_, told, answering) => {
     expect(rebuiltFrom(TWO, [told, 'open 5/5'], answering).lost).toEqual([]);
   });

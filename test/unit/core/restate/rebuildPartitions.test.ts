@@ -87,22 +87,35 @@ describe('the leadership register of a partition', () => {
   });
 
   test.each([
-    ['a later epoch is raised', { leaderEpoch: 4n }, 'the partition stores, with a higher epoch'],
-    ['the epoch of now is not', { leaderEpoch: 3n }, 'the running nodes'],
-    ['a later epoch of another partition is not', { partitionId: 1, leaderEpoch: 4n }, 'the running nodes'],
+    [
+      'it is raised if they applied a later epoch',
+      { leaderEpoch: 4n },
+      'the partition stores, with a higher epoch',
+    ],
+    ['it is kept if they applied the current epoch', { leaderEpoch: 3n }, 'the running nodes'],
+    [
+      'it is kept if the later epoch belongs to another partition',
+      { partitionId: 1, leaderEpoch: 4n },
+      'the running nodes',
+    ],
   ])('is checked against the epoch that partition stores have applied: %s', (_, shows, from) => {
     expect(leadership({ sets: [cache], partitions, replicas: [replica(1, shows)] })?.from).toBe(from);
   });
 
   test.each<[string, string, PartitionAnswer, number[]]>([
     [
-      'is taken from a leader that answers no call',
+      'passes over a leader that does not answer calls',
       'open 5/5',
       { state: 'no', wasCalled: true },
       [leader.id],
     ],
-    ['is not to blame while its log takes no records', 'sealed 5/5', { state: 'no', wasCalled: true }, []],
-    ['is left with a leader that answers', 'open 5/5', { state: 'yes' }, []],
+    [
+      'does not pass over an unresponsive leader while its log is sealed',
+      'sealed 5/5',
+      { state: 'no', wasCalled: true },
+      [],
+    ],
+    ['does not pass over a leader that answers', 'open 5/5', { state: 'yes' }, []],
   ])('%s', (_, loglet, answer, passedOver) => {
     const given = { sets: [store], partitions, stored: everywhere({ 0: [loglet] }) };
     expect([...rebuilt({ ...given, answers: new Map([[0, answer]]) }).passedOver]).toEqual(passedOver);

@@ -112,7 +112,7 @@ describe('the cluster identity of the registers', () => {
       'backup B belongs to another cluster',
     ],
     [
-      'a store that was provisioned anew',
+      'a newly provisioned store',
       found('store', 'the store', { fingerprint: 5n }),
       'That cluster was newly provisioned',
     ],

@@ -29,13 +29,13 @@ const FLEXBUFFERS: readonly (readonly [what: string, bytes: readonly number[], v
   ['null', [0, 0, 1], null],
   ['a number', [13, 4, 1], 13n],
   ['a negative number', [0xff, 4, 1], -1n],
-  ['an unsigned one of 64 bits', [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 11, 8], (1n << 64n) - 1n],
+  ['an unsigned 64-bit integer', [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 11, 8], (1n << 64n) - 1n],
   ['a float', [0, 0, 0x90, 0x40, 14, 4], 4.5],
   ['true', [1, 104, 1], true],
   ['a string', [3, 0x61, 0x62, 0x63, 0, 4, 20, 1], 'abc'],
   ['a vector of numbers', [3, 1, 2, 3, 3, 44, 1], [1n, 2n, 3n]],
   ['a pair', [1, 2, 2, 64, 1], [1n, 2n]],
-  ['a vector of anything', [2, 1, 0, 4, 0, 4, 40, 1], [1n, null]],
+  ['a vector of mixed types', [2, 1, 0, 4, 0, 4, 40, 1], [1n, null]],
   ['a map', [0x61, 0, 1, 3, 1, 1, 1, 5, 4, 2, 36, 1], { a: 5n }],
 ];
 

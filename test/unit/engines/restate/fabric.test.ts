@@ -68,7 +68,7 @@ test('matches replies to calls, and sends a sort code of zero', async () => {
 test.each([
   ['declines it', 4, 'unavailable'],
   ['drops it', 5, 'outcomeUnknown'],
-  ['fails with a status that we do not know', 0, 'outcomeUnknown'],
+  ['fails with an unknown status', 0, 'outcomeUnknown'],
   ['does not know its type', 7, 'notFound'],
 ])('classifies a failed write when the node %s', async (_, replyStatus, failure) => {
   const connection = await replying(() => ({ status: replyStatus }));

@@ -53,9 +53,14 @@ describe('assess on a Restate cluster', () => {
   });
 
   test.each([
-    ['stays before records of a lost node: a finding', { lost: 3 }, Infinity, [nextCommand('repair')]],
-    ['gets past them in a moment: none', { lost: 3 }, 1_000, []],
-    ['is slow where no node was lost: none', {}, Infinity, []],
+    [
+      'is stuck before records of a lost node: advises repair',
+      { lost: 3 },
+      Infinity,
+      [nextCommand('repair')],
+    ],
+    ['soon gets past records of a lost node: no under-replication finding', { lost: 3 }, 1_000, []],
+    ['is slow although no node was lost: no under-replication finding', {}, Infinity, []],
   ])('handles a partition replica that %s', async (_, standing, caughtUpAfter, advice) => {
     const clock = new VirtualClock();
     const caughtUpAt = clock.now() + caughtUpAfter;
@@ -147,8 +152,8 @@ describe('assess on a Restate cluster', () => {
   });
 
   test.each([
-    ['join in a moment: no alarm', 1_000, 'appends'],
-    ['never join: their log takes nothing', Infinity, 'nothing: members missing'],
+    ['join shortly: the log accepts appends', 1_000, 'appends'],
+    ['never join: the log accepts no appends', Infinity, 'nothing: members missing'],
   ])('handles new nodes in the chain that %s', async (_, joinedAfter, taking) => {
     const clock = new VirtualClock();
     const joinedAt = clock.now() + joinedAfter;

@@ -95,7 +95,7 @@ describe('when the cluster changes between plan and apply', () => {
     ['nothing happens', () => undefined, 7n],
     ['leaders are elected', () => store.set(EPOCH, epoch(9)), 7n],
     ['the chains are written again', () => store.set(CHAINS, chains(8)), 7n],
-    ['it learns of more that was acknowledged', () => Object.assign(now, { tail: 9n }), 9n],
+    ['more records turn out to have been acknowledged', () => Object.assign(now, { tail: 9n }), 9n],
   ])('updates the plan to the current state if %s', async (_, change, lostFrom) => {
     const { found, saved } = await planThen(change);
     expect(found.plan.registers.map(({ before }) => before)).toEqual(
@@ -106,7 +106,11 @@ describe('when the cluster changes between plan and apply', () => {
   });
 
   test.each<[string, () => unknown, string]>([
-    ['more is lost', () => Object.assign(now, { tail: 5n }), 'log 0 would lose records starting at 5'],
+    [
+      'more records would be lost',
+      () => Object.assign(now, { tail: 5n }),
+      'log 0 would lose records starting at 5',
+    ],
     [
       'a lost node answers',
       () => Object.assign(now.held, { 2: [exists(1n, 9n)] }),

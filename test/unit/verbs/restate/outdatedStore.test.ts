@@ -45,12 +45,12 @@ const old = { version: 5, logs: new Map([[0, [segment(0, 0, 1n)]]]), defaultRepl
 
 describe.each<[string, RegisterSet, string]>([
   [
-    'an old copy was put back',
+    'an old copy was restored',
     new Map([...now, [CHAINS, { version: 5, bytes: encodeChains(old) }]]),
     'version 5 of bifrost_config, but nodes have cached version 7',
   ],
   [
-    'it was emptied in part',
+    'some registers were deleted',
     new Map([...now].filter(([key]) => key === NODES)),
     'no bifrost_config, but nodes have cached version 7',
   ],
