@@ -61,6 +61,6 @@ export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effec
 /** The remedies that keep every entry. Trimming also makes room, but it deletes entries. */
 export function describeWaysForward({ of }: RegisterLimit): string {
   return of === 'etcd'
-    ? 'To keep every entry, restart each etcd member with a higher `--max-request-bytes` and set `metaStore.maxRequestBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into`.'
-    : "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into`.";
+    ? 'To keep every entry, restart each etcd member with a higher `--max-request-bytes` and set `metaStore.maxRequestBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into DIR`.'
+    : "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into URL`.";
 }

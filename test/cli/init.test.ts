@@ -50,7 +50,7 @@ test.each([
   [`${NEW} ${SERVERS} --address http://127.0.0.1:1`, 'cannot be combined with --new'],
   [`${NEW} ${SERVERS} --driver restate`, 'only to native clusters'],
   ['init --location s1=eu/a/r1', 'requires --new'],
-  ['init --driver restate --ca-file ca.pem', 'only to a native cluster'],
+  ['init --cert-file client.pem', 'only to --driver restate'],
 ])('%s is refused and writes nothing', async (line, message) => {
   const { code, stderr } = await run(line);
   expect(stderr.replace(/\s+/g, ' ')).toContain(message);

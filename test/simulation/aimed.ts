@@ -87,8 +87,7 @@ export const AIMED: Readonly<Record<string, Profile>> = {
     }),
   },
   undecided: {
-    about:
-      'the only reachable member of the last loglet missed its activation; the others are unreachable',
+    about: 'the only reachable member of the last loglet missed its activation; the others are unreachable',
     servers: [4, 5],
     logs: 1,
     segments: [2, 4],

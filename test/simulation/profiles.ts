@@ -133,8 +133,7 @@ export const PROFILES: Readonly<Record<string, Profile>> = {
     wiped: 1,
   },
   worst: {
-    about:
-      'disaster strikes as the last loglet is activated; servers that know it are unreachable or wiped',
+    about: 'disaster strikes as the last loglet is activated; servers that know it are unreachable or wiped',
     servers: [3, 5],
     logs: 1,
     segments: [2, 4],

@@ -97,11 +97,11 @@ function broken(message: string): PortError {
  * An inventory on the wire, as a stream of records. Big-endian:
  *
  *   record   u8 kind · u32 length · u32 CRC-32C of the body · body
- *   kind 1   an inventory item as JSON, as a line of the other form
- *   kind 2   a loglet: u32 length of the state · its id and state as JSON, less the descriptor · the descriptor's bytes
+ *   kind 1   an inventory item as JSON, as in the line-based form
+ *   kind 2   a loglet: u32 length of the state · its id and state as JSON, without the descriptor · the descriptor's bytes
  *
- * A descriptor travels as it is stored: canonical JSON, whose SHA-256 is its digest. So a server need not decode what it
- * sends, and of the same bytes from several servers only the first are decoded.
+ * A descriptor travels as it is stored: canonical JSON, whose SHA-256 is its digest. A server therefore need not decode
+ * it, and a client that receives the same bytes from several servers decodes them only once.
  */
 export const INVENTORY_TYPE = 'application/vnd.vlog-dr.inventory';
 

@@ -1,4 +1,3 @@
-import { basename, dirname } from 'node:path';
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
@@ -88,7 +87,8 @@ function dataDirOf(
   const [socket = ''] = observed.flatMap(({ answer }) =>
     answer.kind === 'answered' && answer.ident.node?.id === id ? (answer.ident.fabricSocket ?? []) : [],
   );
-  return socket.startsWith('/') && basename(dirname(socket)) === name ? { dataDir: dirname(socket) } : {};
+  const directory = socket.slice(0, socket.lastIndexOf('/'));
+  return directory.startsWith('/') && directory.endsWith(`/${name}`) ? { dataDir: directory } : {};
 }
 
 /**

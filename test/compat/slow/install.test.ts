@@ -57,16 +57,19 @@ async function expectDrillToHold(command: string) {
   expect(result).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
 }
 
-test.each(['tarball', 'git'] as const)('installs from %s into a project, passes the drill and loads as a library', async (source) => {
-  const project = join(root, `project-${source}`);
-  await mkdir(project);
-  await writeFile(join(project, 'package.json'), '{ "private": true }');
-  await run(project, 'npm', 'install', sources[source]);
-  await expectDrillToHold(join(project, 'node_modules/.bin/vlog-dr'));
-  const script =
-    "import('vlog-dr').then(({ connect }) => console.log(typeof connect, typeof require('vlog-dr').connect))";
-  expect(await run(project, process.execPath, '-e', script)).toBe('function function\n');
-});
+test.each(['tarball', 'git'] as const)(
+  'installs from %s into a project, passes the drill and loads as a library',
+  async (source) => {
+    const project = join(root, `project-${source}`);
+    await mkdir(project);
+    await writeFile(join(project, 'package.json'), '{ "private": true }');
+    await run(project, 'npm', 'install', sources[source]);
+    await expectDrillToHold(join(project, 'node_modules/.bin/vlog-dr'));
+    const script =
+      "import('vlog-dr').then(({ connect }) => console.log(typeof connect, typeof require('vlog-dr').connect))";
+    expect(await run(project, process.execPath, '-e', script)).toBe('function function\n');
+  },
+);
 
 test.each([
   ['tarball', []],

@@ -148,9 +148,12 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
   });
 });
 
-test.each(RELEASES)('a rebuild of many logs falls back to single requests on servers of %s, which do not support batches', async (release) => {
-  const logs = 40;
-  const requests = await rebuildManyLogs(await Build.ofCommit(release), { logs, metaStore: 'file' });
-  expect(requests['/v1/batch/compare-and-set']).toBeGreaterThan(0);
-  expect(requests['/v1/logs/ID/compare-and-set']).toBeGreaterThanOrEqual(2 * logs);
-});
+test.each(RELEASES)(
+  'a rebuild of many logs falls back to single requests on servers of %s, which do not support batches',
+  async (release) => {
+    const logs = 40;
+    const requests = await rebuildManyLogs(await Build.ofCommit(release), { logs, metaStore: 'file' });
+    expect(requests['/v1/batch/compare-and-set']).toBeGreaterThan(0);
+    expect(requests['/v1/logs/ID/compare-and-set']).toBeGreaterThanOrEqual(2 * logs);
+  },
+);

@@ -75,40 +75,46 @@ const RUNNERS = [
   ],
 ] as const;
 
-test.each(RUNNERS)('%s sets aside only the partition stores, and a repeated call changes nothing', async (_, open) => {
-  const names = ['log-store', 'db', 'db-0', 'db-11', 'db-0.EARLIER.old', 'db-snapshots'];
-  await write(
-    Object.fromEntries([
-      ...names.map((name) => [`n2/${name}/file`, '']),
-      ['n1/log-store/file', ''],
-      ['n1/db/file', ''],
-    ]),
-  );
-  const place = { name: 'n2', address: 'http://n2', dataDir: dir };
-  await open().setPartitionsAside(place, 'RUN');
-  await open().setPartitionsAside(place, 'RUN');
-  expect((await readdir(join(dir, 'n2'))).sort()).toEqual([
-    'db-0.EARLIER.old',
-    'db-0.RUN.old',
-    'db-11.RUN.old',
-    'db-snapshots',
-    'db.RUN.old',
-    'log-store',
-  ]);
-  expect(await readdir(join(dir, 'n1'))).toContain('db');
-});
+test.each(RUNNERS)(
+  '%s sets aside only the partition stores, and a repeated call changes nothing',
+  async (_, open) => {
+    const names = ['log-store', 'db', 'db-0', 'db-11', 'db-0.EARLIER.old', 'db-snapshots'];
+    await write(
+      Object.fromEntries([
+        ...names.map((name) => [`n2/${name}/file`, '']),
+        ['n1/log-store/file', ''],
+        ['n1/db/file', ''],
+      ]),
+    );
+    const place = { name: 'n2', address: 'http://n2', dataDir: dir };
+    await open().setPartitionsAside(place, 'RUN');
+    await open().setPartitionsAside(place, 'RUN');
+    expect((await readdir(join(dir, 'n2'))).sort()).toEqual([
+      'db-0.EARLIER.old',
+      'db-0.RUN.old',
+      'db-11.RUN.old',
+      'db-snapshots',
+      'db.RUN.old',
+      'log-store',
+    ]);
+    expect(await readdir(join(dir, 'n1'))).toContain('db');
+  },
+);
 
-test.each(RUNNERS)('%s sets aside all data of a node, and a repeated call changes nothing', async (_, open) => {
-  await write({
-    'n2/.cluster-marker': '',
-    'n2/log-store/file': '',
-    'n2/db.EARLIER.old/file': '',
-    'n1/db/file': '',
-  });
-  const place = { name: 'n2', address: 'http://n2', dataDir: dir };
-  await open().setDataAside(place, 'RUN');
-  await open().setDataAside(place, 'RUN');
-  expect((await readdir(join(dir, 'n2'))).sort()).toEqual(['data.RUN.old', 'db.EARLIER.old']);
-  expect((await readdir(join(dir, 'n2/data.RUN.old'))).sort()).toEqual(['.cluster-marker', 'log-store']);
-  expect(await readdir(join(dir, 'n1'))).toEqual(['db']);
-});
+test.each(RUNNERS)(
+  '%s sets aside all data of a node, and a repeated call changes nothing',
+  async (_, open) => {
+    await write({
+      'n2/.cluster-marker': '',
+      'n2/log-store/file': '',
+      'n2/db.EARLIER.old/file': '',
+      'n1/db/file': '',
+    });
+    const place = { name: 'n2', address: 'http://n2', dataDir: dir };
+    await open().setDataAside(place, 'RUN');
+    await open().setDataAside(place, 'RUN');
+    expect((await readdir(join(dir, 'n2'))).sort()).toEqual(['data.RUN.old', 'db.EARLIER.old']);
+    expect((await readdir(join(dir, 'n2/data.RUN.old'))).sort()).toEqual(['.cluster-marker', 'log-store']);
+    expect(await readdir(join(dir, 'n1'))).toEqual(['db']);
+  },
+);

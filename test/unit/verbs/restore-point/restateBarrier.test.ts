@@ -148,6 +148,7 @@ test('records the snapshots of all partitions even if no node reports on them in
     snapshotRepository: async () => 'unknown',
     registers: { ...registers, readAll, versions },
     settings: async () => [],
+    admins: async () => [{ address: 'http://n1:9070' }],
     observe: async () => {
       const nodes = await standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).observe();
       const current = await versions();
@@ -171,6 +172,13 @@ test('records the snapshots of all partitions even if no node reports on them in
     writtenBy: 'a test',
   };
   const one = { ...request, id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' };
+  const withoutAdmin = {
+    ...cluster,
+    admins: async () => [{ address: 'http://n1:9070', problem: 'ENOTFOUND' }],
+  };
+  await expect(createRestatePoint({ ...deps, cluster: withoutAdmin }, one)).rejects.toMatchObject({
+    code: 'E_UNREACHABLE',
+  });
   expect((await createRestatePoint(deps, one)).warnings).toEqual([
     expect.stringContaining('No node reports'),
   ]);
