@@ -161,7 +161,7 @@ it('rejects a playbook that sets its own address and token file, and sends nothi
     expect.stringContaining('without --metastore --token-file'),
   ]);
   const ran = await run('playbook', 'run', 'stolen', '--playbooks', 'playbooks');
-  expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('stolen.yaml is left out')]);
+  expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('stolen.yaml was skipped')]);
   expect(shown).toEqual([]);
 
   // The same command does send the token when the operator types it, so the playbook would have leaked it.
