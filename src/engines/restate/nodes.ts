@@ -72,12 +72,34 @@ export async function readIdent(client: RestateClient, address: string): Promise
 export async function readCaches(client: RestateClient, address: string): Promise<RegisterSet> {
   const read = await Promise.all(
     CACHED.map(async ([kind, key]) => {
-      const request = { method: 'node_ctl_svc.NodeCtlSvc/GetMetadata', request: { kind } };
-      const { encoded } = await client.ask<{ encoded: Uint8Array }>(address, request);
-      return [key, registerIn(new Uint8Array(encoded))] as const;
+      const bytes = await readCached(client, address, kind);
+      const isOpaque = key === SCHEMA && bytes.byteLength > 0 && !decodeValue(bytes).ok;
+      return [key, isOpaque ? await readOpaqueSchema(client, address) : registerIn(bytes)] as const;
     }),
   );
   return new Map(read.flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const])));
+}
+
+async function readCached(client: RestateClient, address: string, kind: string): Promise<Uint8Array> {
+  const request = { method: 'node_ctl_svc.NodeCtlSvc/GetMetadata', request: { kind } };
+  return new Uint8Array((await client.ask<{ encoded: Uint8Array }>(address, request)).encoded);
+}
+
+const SCHEMA_READS = 3;
+
+/**
+ * A recovery copies the schema without interpreting it, so an unknown encoding hides only its version. The node reports
+ * that separately. The version belongs to the bytes if it is the same before and after they are read.
+ */
+async function readOpaqueSchema(client: RestateClient, address: string): Promise<RegisterValue | undefined> {
+  const readVersion = async () => (await readIdent(client, address)).versions.get(SCHEMA) ?? 0;
+  for (let reads = 0; reads < SCHEMA_READS; reads += 1) {
+    const version = await readVersion();
+    if (version === 0) return undefined;
+    const bytes = await readCached(client, address, 'SCHEMA');
+    if ((await readVersion()) === version) return { version, bytes };
+  }
+  return undefined;
 }
 
 export async function observeNode(client: RestateClient, address: string): Promise<NodeEvidence> {

@@ -178,8 +178,8 @@ async function outdatedIn(
   const { table } = evidence.sets.find(({ source }) => source === 'store') ?? {};
   const lacks = (versions: ReadonlyMap<string, number>): string | undefined => {
     const without = table?.partitions.find(({ id }) => !versions.has(`${EPOCH_PREFIX}${id}`));
-    // No node caches the epoch registers. If one is missing, every node that remembers a later leader than the first
-    // stops itself.
+    // No node caches the epoch registers. A missing register starts again at the first epoch, and a node that has seen
+    // a later epoch then stops itself.
     return without === undefined
       ? outdatedStore(versions, nodes)
       : `it has no ${EPOCH_PREFIX}${without.id}, and nodes stop themselves at the next leader change`;

@@ -66,7 +66,7 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
   return listOf(
     one(
       'backed_up',
-      'Whether everything is known to be backed up. The heartbeat is sent only if it is.',
+      'Whether everything is known to be backed up. The heartbeat is sent only while this is 1.',
       Number(status.isBackedUp),
     ),
     one(

@@ -176,7 +176,7 @@ export const registersPlanSchema = z.strictObject({
     .exactOptional(),
   /** An interrupted recovery left logs held, and this plan releases them. */
   releasesHeldLogs: z.literal(true).exactOptional(),
-  /** Leader elections that the operator had frozen. They are unfrozen until each partition has a leader. */
+  /** Leader elections that the operator had frozen. They are frozen again once each partition has a leader. */
   frozenElections: z
     .array(z.strictObject({ partitionId: z.number().int().min(0), reason: z.string() }))
     .exactOptional(),

@@ -140,7 +140,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       {
         name: 'freeze elections',
         describe:
-          'Freeze the leader elections that were frozen at the point. They are unfrozen until then, so that leaders can be elected.',
+          'Freeze the leader elections that were frozen at the point. This comes last, so that leaders can be elected first.',
         isNeeded: (input) => findFrozenElections(setOf(input.point)).length > 0,
         run: (input) => freezeElections(input, findFrozenElections(setOf(input.point))),
       },

@@ -261,7 +261,7 @@ describe('two installed siblings', () => {
 });
 
 describe('a recovery that decided where the chain ends', () => {
-  test('overrules older loglets after that point, because the successor that it installed may be unreachable', () => {
+  test('takes precedence over older loglets beyond that end, even if its own successor is unreachable', () => {
     const world = healthyWorld({ size: 6, nextRules: [rule(2)] });
     const before = world.chain;
     world.reconfigure('B', { on: ['s1', 's2', 's3'] });
