@@ -62,7 +62,7 @@ describeWith('etcd', 'a sandbox whose MetaStore is an etcd', () => {
   test('keeps one member after losing the majority, and refuses to start another', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
     expect(await members()).toEqual(['running', 'stopped', 'stopped']);
-    expect((await sandbox.must(5, 'sandbox', 'start', 'm2')).stderr).toContain('1 of 3 run');
+    expect((await sandbox.must(5, 'sandbox', 'start', 'm2')).stderr).toContain('1 of 3 are running');
     expect((await reconfigure(5)).stderr).toContain('E_METASTORE_UNAVAILABLE');
   });
 });

@@ -81,7 +81,7 @@ it('a restore point taken under load restores all logs onto new servers in a cau
     logs: point.logs,
   });
   expect((await lost.must(0, 'doctor')).stdout).toMatch(
-    /ok +Newest restore point: safe of [\s\S]*could\s+be\s+restored\s+today/,
+    /ok +Newest restore point: safe from [\s\S]*could\s+be\s+restored\s+today/,
   );
   await lost.must(0, 'sandbox', 'down');
 
