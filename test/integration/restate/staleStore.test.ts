@@ -95,7 +95,7 @@ test('a backup of another cluster is refused with an error that says so', async 
   const id = String(ref.takenAt);
   const refused = await sandbox.cli.run([...REBUILD, '--from-backup', id, '--apply', '--yes']);
   expect(refused.code).toBe(4);
-  expect(refused.stderr).toContain('is of another cluster');
+  expect(refused.stderr).toContain('belongs to another cluster');
 });
 
 test('a rebuild uses the backup when it is newer than every cache', async () => {
