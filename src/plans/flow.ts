@@ -169,7 +169,7 @@ export async function applyPlan<P extends Plan>(
   }
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const sentence =
-    plan.actions.length === 1 ? 'The step above will be run.' : 'The steps above will be run in that order.';
+    plan.actions.length === 1 ? 'The step above will run.' : 'The steps above will run in order.';
   const consent = await confirmApply(app, connection.config.cluster, sentence);
   if (begun === undefined) return print(app, await runPlan(app, connection, { ...saved, consent }, kind));
   app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);

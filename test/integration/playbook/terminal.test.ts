@@ -56,7 +56,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     await terminal.close();
 
     await open('guide');
-    await terminal.shows(/was not finished\. Resume/);
+    await terminal.shows(/was not finished\.\s+Resume/);
     await terminal.press('Enter');
     await terminal.shows(/to apply:/);
     await terminal.type('sandbox');
@@ -139,7 +139,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     await terminal.type('yes');
     await terminal.shows(/That is not "accept-loss 1"\. Nothing was changed\./);
     await terminal.type('?');
-    await terminal.shows(/No other answer accepts it/);
+    await terminal.shows(/No other answer\s+accepts it/);
     await terminal.type('accept-loss 1');
     await terminal.shows(/to apply:/);
     await terminal.type('accept-loss 1');
