@@ -161,7 +161,8 @@ test('a restore point is restored once the durability mode is set as advised, ev
   expect((await run(0, 'restore-point', 'verify', 'p')).stdout).toContain('OK');
   await processControl.stop(node, 'in order');
   expect(await readdir(join(node.dataDir, node.name))).toContain('db-2');
-  expect((await run(3, 'restore-point', 'verify', 'p')).stdout).toContain('UNKNOWN');
+  // The point's records are in the repository, so it can be verified while the node is down.
+  expect((await run(0, 'restore-point', 'verify', 'p')).stdout).toMatch(/^OK.* bytes were read/);
 
   await run(0, 'restore', '--to', 'p', '--apply', '--yes');
   expect(await onAll('get')).toEqual([1, 1, 1, 1, 1, 1]);
