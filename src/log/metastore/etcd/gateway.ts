@@ -57,10 +57,23 @@ export class EtcdGateway {
     });
     this.#splitGuard = new SplitGuard(options.endpoints, async (endpoint) => {
       this.#dbSizes.delete(endpoint);
-      const { header, dbSize } = await this.ask(endpoint, STATUS, {});
-      this.#dbSizes.set(endpoint, dbSize);
-      return header.cluster_id;
+      const status = await this.status(endpoint);
+      if ('dbSize' in status) this.#dbSizes.set(endpoint, status.dbSize);
+      return status.header.cluster_id;
     });
+  }
+
+  /**
+   * In recent 3.5 releases, only root may read the status. Any other user gets just the header, from an empty
+   * transaction, which the member answers locally.
+   */
+  async status(endpoint: string): Promise<Status | Pick<Status, 'header'>> {
+    try {
+      return await this.ask(endpoint, STATUS, {});
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.reason !== 'denied') throw error;
+      return await this.ask(endpoint, IDENTITY, { compare: [], success: [], failure: [] });
+    }
   }
 
   /**
@@ -349,7 +362,9 @@ export const statusReply = z.object({
   /** Since 3.6. */
   dbSizeQuota: number,
 });
-export const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };
+export type Status = z.infer<typeof statusReply>;
+const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };
+const IDENTITY = { path: '/v3/kv/txn', request: txnRequest, reply: statusReply.pick({ header: true }) };
 export const memberListReply = z.object({
   members: z
     .array(

@@ -3,7 +3,7 @@ import { messageOf } from '../../../core/errors.ts';
 import type { Room } from '../../../core/logletState.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../MetaStore.ts';
-import { type EtcdGateway, emptyRequest, memberListReply, STATUS, type statusReply } from './gateway.ts';
+import { type EtcdGateway, emptyRequest, memberListReply, type Status } from './gateway.ts';
 
 const MEMBERS = { path: '/v3/cluster/member/list', request: emptyRequest, reply: memberListReply };
 
@@ -76,16 +76,18 @@ async function listMembers(gateway: EtcdGateway, answers: readonly Answer[]): Pr
 
 async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
   try {
-    const status = await gateway.ask(endpoint, STATUS, {});
-    const { header, version, leader } = status;
+    const status = await gateway.status(endpoint);
+    const { member_id: memberId, cluster_id: clusterId, revision } = status.header;
+    const member = { endpoint, memberId, clusterId, revision: String(revision), state: 'ok' } as const;
+    if (!('version' in status))
+      return {
+        ...member,
+        detail: 'its version and database size are unknown, because only root may read them',
+      };
     const room = roomOf(status, status.dbSizeQuota || (await gateway.readQuota(endpoint)));
     return {
-      endpoint,
-      memberId: header.member_id,
-      clusterId: header.cluster_id,
-      revision: String(header.revision),
-      state: 'ok',
-      detail: `etcd ${version}${leader === '0' ? ', without a leader' : ''}`,
+      ...member,
+      detail: `etcd ${status.version}${status.leader === '0' ? ', without a leader' : ''}`,
       ...(room && { room }),
     };
   } catch (error) {
@@ -94,7 +96,7 @@ async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
 }
 
 /** etcd refuses writes once its database reaches the quota, however much room its disk has. A quota of 0 is unknown. */
-function roomOf({ errors, dbSize }: z.infer<typeof statusReply>, quota: bigint): Room | undefined {
+function roomOf({ errors, dbSize }: Status, quota: bigint): Room | undefined {
   if (errors.some((alarm) => alarm.includes('NOSPACE'))) return 'none';
   if (quota === 0n) return undefined;
   return roomIn({ free: Number(quota - dbSize), all: Number(quota) });
