@@ -16,6 +16,7 @@ const SDKS = {
   '@azure/storage-blob': 'azure-blob.cjs',
   '@google-cloud/storage': 'google-storage.cjs',
   '@kubernetes/client-node': 'kubernetes.cjs',
+  'node-zookeeper-client': 'zookeeper.cjs',
 };
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));

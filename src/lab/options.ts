@@ -75,6 +75,7 @@ export const sandbox: readonly CommandSpec<App>[] = [
         'the minimum size of a new loglet (default: a majority of all servers, at most --nodeset-size)',
       ],
       ['--metastore <KIND>', 'file (default; builtin for Restate), or etcd with three members'],
+      ['--zookeeper', 'start a ZooKeeper ensemble (zk1 to zk3) for ZooKeeper loglets'],
       ['--metadata-nodes <N>', 'Restate: the number of dedicated metadata nodes'],
       ['--repo <URL>', 'the backup repository: s3://, gs://, az:// or file:///'],
       ['--repo-mode <MODE>', 'required, best-effort (default) or off'],

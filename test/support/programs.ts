@@ -2,6 +2,7 @@ import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe } from 'vitest';
+import { findZooKeeper } from '../../src/lab/sandbox/zookeeperServer.ts';
 import { findRemotePrograms } from './remote/processes.ts';
 import { findGateway } from './s3/packages.ts';
 
@@ -15,6 +16,8 @@ interface External {
   howToGet: string;
 }
 
+const zookeeper = await findZooKeeper().catch(() => undefined);
+
 /** Programs that need more than a PATH lookup, or that have a specific installation hint. */
 const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
@@ -22,6 +25,7 @@ const known: Readonly<Record<string, External>> = {
   remote: { find: findRemotePrograms, howToGet: 'run .ci/install-remote, and the tests, as root' },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
+  zookeeper: { find: () => zookeeper?.java, howToGet: 'apt-get install zookeeper' },
 };
 
 const warned = new Set<string>();

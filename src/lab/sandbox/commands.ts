@@ -90,7 +90,11 @@ function sandboxText(out: Output, found: SandboxStatus): string {
   return [
     out.table(
       ['id', 'what', 'state', 'address', 'pid', 'data'],
-      [...found.logServers.map(row('LogServer')), ...found.metaStore.members.map(row('MetaStore'))],
+      [
+        ...found.logServers.map(row('LogServer')),
+        ...found.metaStore.members.map(row('MetaStore')),
+        ...(found.zookeeper?.members.map(row('ZooKeeper')) ?? []),
+      ],
     ),
     `${found.logs.length === 0 ? 'no logs' : logsText(found.logs)}${found.repository === null ? '' : `, repository ${found.repository}`}`,
     `Next: \`vlog-dr assess --config ${shellText([found.config])}\``,
@@ -188,6 +192,7 @@ const SHAPE = [
 
 function madeWith(options: Options): MadeWith {
   const typed = SHAPE.map((name) => [toFlag(name), options.text(name)] as const);
+  if (options.flag('zookeeper')) typed.push(['--zookeeper', '']);
   return Object.fromEntries(typed.flatMap(([flag, value]) => (value === undefined ? [] : [[flag, value]])));
 }
 
@@ -208,6 +213,7 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
   for (const name of ['zones', 'durability', 'nodesetSize', 'minNodesetSize', 'repoMode'])
     if (options.text(name) !== undefined)
       throw usageError(`${toFlag(name)} applies only to native clusters.`);
+  if (options.flag('zookeeper')) throw usageError('--zookeeper applies only to native clusters.');
   return await upRestateSandbox(app, {
     dir: options.required('dir'),
     madeWith: madeWith(options),
@@ -248,6 +254,7 @@ function parseRequest(options: Options): UpRequest {
     logs: options.count('logs') ?? 1,
     // Here `--metastore` is the kind of store. In other commands it is an address.
     metaStore: options.oneOf('metastore', ['file', 'etcd']) ?? ('file' as const),
+    zookeeper: options.flag('zookeeper'),
     ...(repository === undefined ? {} : { repository }),
     policy: {
       durability: options.text('durability') ?? 'all',

@@ -75,12 +75,19 @@ export function metaStoreDataOf({ dir, state }: Sandbox, id: string): string {
   return state.metaStore.kind === 'file' ? paths.metaStore(dir) : join(paths.metaStore(dir), id);
 }
 
-export type MemberKind = 'logServer' | 'metaStore' | 'service';
+export type MemberKind = 'logServer' | 'metaStore' | 'zookeeper' | 'service';
 
-/** Returns the ids of all members: the application's service, the LogServers and the MetaStore members. */
+/** Returns the data directory of any member except the application's service, which has none. */
+export function memberDataDir(sandbox: Sandbox, id: string): string {
+  const isMetaStore = requireMember(sandbox, id) === 'metaStore';
+  return isMetaStore ? metaStoreDataOf(sandbox, id) : paths.logServerData(sandbox.dir, id);
+}
+
+/** Returns the ids of all members: the application's service, the LogServers, and the MetaStore and ZooKeeper members. */
 export function memberIds({ state }: Sandbox): string[] {
   const services = state.restate === undefined ? [] : [state.restate.counters];
-  return [...services, ...state.logServers, ...state.metaStore.members].map((one) => one.id);
+  const ensemble = state.zookeeper?.members ?? [];
+  return [...services, ...state.logServers, ...state.metaStore.members, ...ensemble].map((one) => one.id);
 }
 
 /** Returns the kind of a member. Throws `E_UNKNOWN_SERVER` if the sandbox has no such member. */
@@ -88,6 +95,7 @@ export function requireMember(sandbox: Sandbox, id: string): MemberKind {
   const { state } = sandbox;
   if (state.logServers.some((server) => server.id === id)) return 'logServer';
   if (state.metaStore.members.some((member) => member.id === id)) return 'metaStore';
+  if (state.zookeeper?.members.some((member) => member.id === id)) return 'zookeeper';
   if (state.restate?.counters.id === id) return 'service';
   const known = memberIds(sandbox);
   throw new DrError('E_UNKNOWN_SERVER', {

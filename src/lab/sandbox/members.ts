@@ -8,6 +8,7 @@ import type { App } from '../../verbs/app.ts';
 import { startEtcdMember } from './etcd.ts';
 import { metaStoreDataOf, openSandbox, paths, requireMember, type Startable } from './layout.ts';
 import { startProcess } from './processes.ts';
+import { startZooKeeperMember } from './zookeeper.ts';
 
 /** A sandbox with drivers for its members, created from its own configuration. The sandbox commands work on this. */
 export interface SandboxAccess extends Startable {
@@ -68,10 +69,12 @@ export async function accessSandbox(
     logServers,
     metaStore,
     clock: app.clock,
-    start: (id) =>
-      requireMember(sandbox, id) === 'logServer'
-        ? startLogServerMember(found, id)
-        : startMetaStoreMember(found, id),
+    start: (id) => {
+      const kind = requireMember(sandbox, id);
+      if (kind === 'zookeeper')
+        return startZooKeeperMember(found, sandbox.state.zookeeper?.members ?? [], id);
+      return kind === 'logServer' ? startLogServerMember(found, id) : startMetaStoreMember(found, id);
+    },
   };
   return found;
 }

@@ -24,6 +24,8 @@ export const sandboxStatusSchema = z.object({
     dataDirs: z.array(z.string()),
     members: z.array(member),
   }),
+  /** The ensemble for ZooKeeper loglets, if the sandbox has one. */
+  zookeeper: z.object({ url: z.string(), members: z.array(member) }).exactOptional(),
   repository: z.string().nullable(),
   logs: z.array(z.string()),
   /** Present only for a Restate cluster. */
@@ -96,6 +98,8 @@ export type Stranded = Omit<z.infer<typeof sandboxStrandSchema>, 'dir'>;
 
 const port = z.number().int().min(1).max(65_535);
 const id = z.string().regex(/^[a-z][a-z0-9-]{0,31}$/);
+const zooKeeperMember = z.strictObject({ id, port, peerPort: port, electionPort: port });
+export type ZooKeeperMember = z.infer<typeof zooKeeperMember>;
 
 /**
  * `sandbox.json`, which lists the members of a sandbox. `up` and `replace` write it. Running processes are recorded in
@@ -115,6 +119,8 @@ export const sandboxStateSchema = z.strictObject({
     /** Restate only. The store runs on the regular nodes, or on dedicated nodes that hold nothing else. */
     z.strictObject({ kind: z.literal('builtin'), members: z.array(z.strictObject({ id, port })) }),
   ]),
+  /** The ensemble for ZooKeeper loglets. It is never the ensemble of the MetaStore. */
+  zookeeper: z.strictObject({ members: z.array(zooKeeperMember).min(1) }).exactOptional(),
   repository: z.string().exactOptional(),
   /** Restate only: how to reach an S3 repository. The configuration is written again when a node is replaced. */
   s3: z

@@ -17,6 +17,8 @@ import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from 
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';
 import type { SandboxState, SandboxStatus } from './results.ts';
 import { sandboxStatus, startMembers, stopSandbox, wipeMembers } from './verbs.ts';
+import { designEnsemble } from './zookeeper.ts';
+import { findZooKeeper } from './zookeeperServer.ts';
 
 /** The smallest etcd cluster that survives the loss of one member. */
 export const ETCD_MEMBERS = 3;
@@ -27,6 +29,8 @@ export interface UpRequest {
   readonly zones: number;
   readonly logs: number;
   readonly metaStore: 'file' | 'etcd';
+  /** Whether to start an ensemble for ZooKeeper loglets. */
+  readonly zookeeper?: boolean;
   readonly repository?: string;
   readonly policy: SandboxPolicy;
   readonly madeWith?: MadeWith;
@@ -51,12 +55,13 @@ export async function upSandbox(app: App, request: UpRequest): Promise<SandboxSt
  */
 export async function makeSandbox(
   app: App,
-  request: { readonly dir: string; readonly metaStore: string; readonly madeWith?: MadeWith },
+  request: { readonly dir: string; readonly metaStore: string } & Pick<UpRequest, 'zookeeper' | 'madeWith'>,
   engine: { design(): Promise<SandboxState>; start(sandbox: Sandbox): Promise<void> },
 ): Promise<SandboxStatus> {
   const dir = resolve(request.dir);
   if (await exists(paths.state(dir))) return await restartSandbox(app, dir, request.madeWith);
   if (request.metaStore === 'etcd') await etcdProgram();
+  if (request.metaStore === 'zookeeper' || request.zookeeper) await findZooKeeper();
   await assertEmpty(dir);
   const sandbox: Sandbox = { dir, state: await engine.design() };
   await saveSandbox(sandbox);
@@ -76,7 +81,7 @@ async function startAll(app: App, dir: string): Promise<void> {
   const stage = app.reporter.stage('starting the processes');
   const found = await accessSandbox(app, dir, { create: true });
   const { state } = found.sandbox;
-  await Promise.all([...state.metaStore.members, ...state.logServers].map(({ id }) => found.start(id)));
+  await Promise.all(memberIds(found.sandbox).map((id) => found.start(id)));
   app.signal.throwIfAborted();
   stage.update('admitting the servers');
   await admitAll(found);
@@ -126,10 +131,10 @@ async function admitAll({ logServers }: SandboxAccess): Promise<void> {
 async function restartSandbox(app: App, dir: string, asked: MadeWith = {}): Promise<SandboxStatus> {
   assertSame(dir, asked, (await openSandbox(dir)).state.madeWith);
   const found = await startableSandbox(app, dir);
-  const { logServers, metaStore, restate } = found.sandbox.state;
+  const { logServers, metaStore, restate, zookeeper } = found.sandbox.state;
   const ids = (members: readonly { readonly id: string }[]) => members.map(({ id }) => id);
   // Start the metadata store first, because Restate nodes exit if it does not respond yet.
-  await startMembers(found, ids(metaStore.members));
+  await startMembers(found, ids([...metaStore.members, ...(zookeeper?.members ?? [])]));
   await startMembers(found, ids([...logServers, ...(restate === undefined ? [] : [restate.counters])]));
   return await sandboxStatus(found.sandbox);
 }
@@ -139,7 +144,8 @@ async function restartSandbox(app: App, dir: string, asked: MadeWith = {}): Prom
  * sandbox with one.
  */
 function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): void {
-  const typed = (options: MadeWith) => Object.entries(options).map(([name, value]) => `${name} ${value}`);
+  const typed = (options: MadeWith) =>
+    Object.entries(options).map(([name, value]) => `${name} ${value}`.trim());
   const known = typed(made ?? {});
   const other = typed(asked).filter((option) => !known.includes(option));
   if (other.length === 0) return;
@@ -163,6 +169,7 @@ async function designSandbox(app: App, request: UpRequest): Promise<SandboxState
       location: `local/z${(index % request.zones) + 1}/r${index + 1}`,
     })),
     metaStore: designMetaStore(request.metaStore, free.slice(request.servers)),
+    ...(request.zookeeper && { zookeeper: { members: await designEnsemble('zk') } }),
     ...(request.repository === undefined ? {} : { repository: request.repository }),
     logs: Array.from({ length: request.logs }, (_, index) => String(index + 1)),
     ...(request.madeWith && { madeWith: { ...request.madeWith } }),

@@ -3,6 +3,7 @@ import type { Clock } from '../../system/ports.ts';
 import { processIn, signalProcess } from '../../system/processes.ts';
 import {
   type MemberKind,
+  memberDataDir,
   memberIds,
   metaStoreDataOf,
   paths,
@@ -13,15 +14,15 @@ import {
 } from './layout.ts';
 import { killProcess, readState } from './processes.ts';
 import type { LostMetaStore, MemberStatus, SandboxStatus, VerbResult } from './results.ts';
+import { ensembleUrl } from './zookeeper.ts';
 
 export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
   const { dir, state } = sandbox;
-  const statusOf = async (
-    { id, port }: { id: string; port: number },
-    dataDir: string,
-  ): Promise<MemberStatus> => {
+  const statusOf = async (member: { id: string; port: number }, dataDir: string): Promise<MemberStatus> => {
+    const { id, port } = member;
     const found = await readState(sandbox, id);
-    return { id, url: urlOf(port), state: found.state, pid: found.pid ?? null, dataDir };
+    const url = 'electionPort' in member ? ensembleUrl([member]) : urlOf(port);
+    return { id, url, state: found.state, pid: found.pid ?? null, dataDir };
   };
   const members = await Promise.all(
     state.metaStore.members.map((member) => statusOf(member, metaStoreDataOf(sandbox, member.id))),
@@ -40,6 +41,14 @@ export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
       dataDirs: members.map((member) => member.dataDir),
       members,
     },
+    ...(state.zookeeper && {
+      zookeeper: {
+        url: ensembleUrl(state.zookeeper.members),
+        members: await Promise.all(
+          state.zookeeper.members.map((member) => statusOf(member, memberDataDir(sandbox, member.id))),
+        ),
+      },
+    }),
     repository: state.repository ?? null,
     logs: state.logs,
     ...(state.restate && {
@@ -102,8 +111,7 @@ export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clo
   return changeEach(sandbox, ids, async (id, kind) => {
     await killProcess(sandbox, id, clock);
     if (kind === 'service') return;
-    const dir = kind === 'logServer' ? paths.logServerData(sandbox.dir, id) : metaStoreDataOf(sandbox, id);
-    await rm(dir, { recursive: true, force: true });
+    await rm(memberDataDir(sandbox, id), { recursive: true, force: true });
   });
 }
 

@@ -1,0 +1,213 @@
+import type { Socket } from 'node:net';
+import { ACL, type Client, createClient, type Stat } from 'node-zookeeper-client';
+import { errorCodes, tlsFailure } from '../../system/network.ts';
+import type { ZooKeeperServer } from './address.ts';
+import type { DigestAuth } from './credentials.ts';
+import type { Operation, ZnodeStat } from './operations.ts';
+import { openSocket, type ZooKeeperTls } from './socket.ts';
+
+/** The server's reply: ZooKeeper's name for the error, such as `NO_NODE`, or the result. */
+export type Reply<T> = { readonly error: string; readonly index?: number } | { readonly value: T };
+
+/** The connection ended before the reply arrived. */
+export class ConnectionLost extends Error {
+  /** Whether the server rejected the credentials or the TLS handshake failed, so that a retry cannot succeed. */
+  readonly isDenied: boolean;
+
+  constructor(reason: string, isDenied = false) {
+    super(reason);
+    this.isDenied = isDenied;
+  }
+}
+
+export interface ConnectionOptions {
+  readonly auth: DigestAuth | undefined;
+  readonly tls: ZooKeeperTls | undefined;
+}
+
+/** The internals of node-zookeeper-client that this file relies on. */
+interface ConnectionManager {
+  socket: Socket;
+  setState(state: number): void;
+  onSocketConnected(): void;
+  onSocketData(chunk: Buffer): void;
+  onSocketDrain(): void;
+}
+interface MultiResult {
+  readonly err?: number;
+  readonly stat?: Stat;
+}
+type Callback<T> = (error: { name: string } | null | undefined, value: () => T, index?: number) => void;
+
+const CONNECTING = 1;
+/** vlog-dr creates no ephemeral znodes, so this only limits how long a server remembers an abandoned session. */
+const SESSION_TIMEOUT_MS = 20_000;
+const CLOSE_MS = 250;
+const ACLS = ACL as unknown as Readonly<Record<'OPEN_ACL_UNSAFE' | 'CREATOR_ALL_ACL', ACL[]>>;
+
+/**
+ * One session on one socket to one server. It never reconnects.
+ *
+ * The library encodes requests and matches replies, but this class owns the socket. Left to itself, the library
+ * reconnects forever, and sends queued writes long after their callers have timed out.
+ */
+export class Connection {
+  readonly server: ZooKeeperServer;
+  /** Resolves when the server has granted a session, and rejects with `ConnectionLost` otherwise. */
+  readonly ready: Promise<void>;
+  readonly #client: Client;
+  readonly #socket: Socket;
+  readonly #acl: ACL[];
+  readonly #onLoss = new Set<(loss: ConnectionLost) => void>();
+  #loss: ConnectionLost | undefined;
+
+  constructor(server: ZooKeeperServer, { auth, tls }: ConnectionOptions) {
+    this.server = server;
+    this.#acl = auth === undefined ? ACLS.OPEN_ACL_UNSAFE : ACLS.CREATOR_ALL_ACL;
+    // The library requires an address, but never uses it, because its `connect` is not called.
+    const client = createClient('unused', { sessionTimeout: SESSION_TIMEOUT_MS, retries: 0 });
+    const manager = (client as unknown as { connectionManager: ConnectionManager }).connectionManager;
+    if (auth !== undefined) client.addAuthInfo('digest', Buffer.from(`${auth.username}:${auth.password}`));
+    manager.setState(CONNECTING);
+    // The timer of each call keeps the process alive while a reply is outstanding.
+    const socket = openSocket(server, tls, () => manager.onSocketConnected()).unref();
+    manager.socket = socket;
+    socket.on('drain', () => manager.onSocketDrain());
+    socket.on('data', (chunk: Buffer) => {
+      try {
+        manager.onSocketData(chunk);
+      } catch (error) {
+        // The library throws on malformed replies and on error codes that are newer than itself.
+        this.destroy(`cannot decode the reply (${error instanceof Error ? error.message : error})`);
+      }
+    });
+    socket.on('error', (error) => {
+      const codes = errorCodes(error);
+      const refusal = tlsFailure(codes);
+      this.destroy(refusal ?? codes[0] ?? error.message, refusal !== undefined);
+    });
+    socket.on('close', () => this.destroy('the server closed the connection'));
+    client.on('expired', () => this.destroy('the session expired'));
+    client.on('authenticationFailed', () => this.destroy('the server rejected the credentials', true));
+    this.#client = client;
+    this.#socket = socket;
+    this.ready = new Promise((resolve, reject) => {
+      this.#onLoss.add(reject);
+      client.once('connected', resolve);
+    });
+  }
+
+  get isOpen(): boolean {
+    return this.#loss === undefined;
+  }
+
+  get(path: string): Promise<Reply<{ data: Buffer; stat: ZnodeStat }>> {
+    return this.#request((done) =>
+      this.#client.getData(path, (error, data, stat) =>
+        done(error, () => ({ data: data ?? Buffer.alloc(0), stat: convertStat(stat) })),
+      ),
+    );
+  }
+
+  stat(path: string): Promise<Reply<ZnodeStat | undefined>> {
+    return this.#request((done) =>
+      this.#client.exists(path, (error, stat) => done(error, () => (stat ? convertStat(stat) : undefined))),
+    );
+  }
+
+  children(path: string): Promise<Reply<string[]>> {
+    return this.#request((done) =>
+      this.#client.getChildren(path, (error, names) => done(error, () => names ?? [])),
+    );
+  }
+
+  /** Calls `onChange` once, when the znode or its list of children changes, or when the connection ends. */
+  watch(path: string, what: 'data' | 'children', onChange: () => void): Promise<Reply<unknown>> {
+    const fire = (): void => {
+      if (this.#onLoss.delete(fire)) onChange();
+    };
+    this.#onLoss.add(fire);
+    return this.#request((done) => {
+      const registered = (error: { name: string } | null): void => {
+        if (error) this.#onLoss.delete(fire);
+        done(error, () => undefined);
+      };
+      if (what === 'data') this.#client.getData(path, fire, registered);
+      else this.#client.getChildren(path, fire, registered);
+    });
+  }
+
+  multi(operations: readonly Operation[]): Promise<Reply<(ZnodeStat | undefined)[]>> {
+    const transaction = this.#client.transaction();
+    const queued = (transaction as unknown as { ops: { version?: number }[] }).ops;
+    for (const operation of operations) {
+      const { path } = operation;
+      if (operation.type === 'create') {
+        transaction.create(path, toBuffer(operation.data), this.#acl);
+        continue;
+      }
+      if (operation.type === 'set') transaction.setData(path, toBuffer(operation.data));
+      else if (operation.type === 'delete') transaction.remove(path);
+      else transaction.check(path);
+      // The library's own methods turn an expected version of 0 into -1, which matches every version.
+      Object.assign(queued.at(-1) ?? {}, { version: operation.version ?? -1 });
+    }
+    return this.#request((done) =>
+      transaction.commit((error, results: readonly MultiResult[] = []) =>
+        done(
+          error,
+          () => results.map(({ stat }) => stat && convertStat(stat)),
+          results.findIndex(({ err }) => err !== undefined && err !== 0),
+        ),
+      ),
+    );
+  }
+
+  /** Drops the connection, and fails every outstanding request. Requests that were not sent yet are never sent. */
+  destroy(reason: string, isDenied = false): void {
+    if (this.#loss !== undefined) return;
+    this.#loss = new ConnectionLost(reason, isDenied);
+    this.#socket.destroy();
+    for (const notify of this.#onLoss) notify(this.#loss);
+    this.#onLoss.clear();
+  }
+
+  /** Ends the session, so that the server can forget it at once. Waits only briefly for the server. */
+  async close(): Promise<void> {
+    if (!this.isOpen) return;
+    const timer = setTimeout(() => this.destroy('the client was closed'), CLOSE_MS);
+    await new Promise((resolve) => {
+      this.#onLoss.add(resolve);
+      this.#client.close();
+    });
+    clearTimeout(timer);
+  }
+
+  #request<T>(send: (done: Callback<T>) => void): Promise<Reply<T>> {
+    return new Promise((resolve, reject) => {
+      if (this.#loss !== undefined) return reject(this.#loss);
+      this.#onLoss.add(reject);
+      send((error, value, index = 0) => {
+        this.#onLoss.delete(reject);
+        resolve(error ? { error: error.name, index } : { value: value() });
+      });
+    });
+  }
+}
+
+function toBuffer(data: Uint8Array | undefined): Buffer {
+  return data === undefined ? Buffer.alloc(0) : Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+}
+
+function convertStat(stat: Stat): ZnodeStat {
+  return {
+    version: stat.version,
+    cversion: stat.cversion,
+    czxid: stat.czxid.readBigInt64BE(),
+    mzxid: stat.mzxid.readBigInt64BE(),
+    pzxid: stat.pzxid.readBigInt64BE(),
+    mtime: Number(stat.mtime.readBigInt64BE()),
+    dataLength: stat.dataLength,
+    numChildren: stat.numChildren,
+  };
+}

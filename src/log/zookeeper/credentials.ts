@@ -1,0 +1,38 @@
+import { readFileSync } from 'node:fs';
+import { DrError, reasonOf } from '../../core/errors.ts';
+
+/** The credentials for ZooKeeper's `digest` authentication scheme. */
+export interface DigestAuth {
+  readonly username: string;
+  readonly password: string;
+}
+
+const VARIABLE = 'VLOG_DR_ZOOKEEPER_AUTH';
+
+/**
+ * Reads `user:password` from VLOG_DR_ZOOKEEPER_AUTH, or from the file that VLOG_DR_ZOOKEEPER_AUTH_FILE names. Returns
+ * `undefined` if neither is set.
+ */
+export function readDigestAuth(env: NodeJS.ProcessEnv): DigestAuth | undefined {
+  const file = env[`${VARIABLE}_FILE`];
+  const text = env[VARIABLE] || (file ? readAuthFile(file) : undefined);
+  if (text === undefined) return undefined;
+  const colon = text.indexOf(':');
+  if (colon > 0) return { username: text.slice(0, colon), password: text.slice(colon + 1) };
+  throw new DrError('E_USAGE', {
+    message: `The ZooKeeper credentials in ${env[VARIABLE] ? VARIABLE : file} are not in the form user:password. Nothing was done.`,
+    hint: `Correct them, or unset ${VARIABLE} and ${VARIABLE}_FILE to connect without authentication.`,
+  });
+}
+
+function readAuthFile(file: string): string {
+  try {
+    return readFileSync(file, 'utf8').replace(/\r?\n$/, '');
+  } catch (cause) {
+    throw new DrError('E_USAGE', {
+      message: `Cannot read the file that ${VARIABLE}_FILE names: ${reasonOf(cause)} Nothing was done.`,
+      hint: 'The file must contain one line, user:password.',
+      cause,
+    });
+  }
+}

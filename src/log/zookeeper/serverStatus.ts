@@ -1,0 +1,53 @@
+import type { ZooKeeperServer } from './address.ts';
+import { openSocket, type ZooKeeperTls } from './socket.ts';
+
+export type ServerStatus =
+  | { readonly state: 'unreachable'; readonly reason: string }
+  /** The server runs but is not part of a quorum, so it refuses all sessions, even for reads. */
+  | { readonly state: 'noQuorum' }
+  /** The server runs but does not allow the `srvr` command (see `4lw.commands.whitelist`). */
+  | { readonly state: 'undisclosed' }
+  | {
+      readonly state: 'serving';
+      /** `leader`, `follower`, `observer` or `standalone`. */
+      readonly mode: string;
+      readonly version: string;
+      /** The id of the last transaction that the server has applied. */
+      readonly zxid: bigint;
+    };
+
+/** Asks one server for its state with the `srvr` command, which needs neither a session nor a quorum. */
+export function readServerStatus(
+  server: ZooKeeperServer,
+  { timeoutMs, tls }: { readonly timeoutMs: number; readonly tls?: ZooKeeperTls | undefined },
+): Promise<ServerStatus> {
+  return new Promise((resolve) => {
+    let text = '';
+    let reason = 'it closed the connection without a response';
+    const socket = openSocket(server, tls, () => socket.write('srvr'));
+    const timer = setTimeout(() => socket.destroy(new Error(`no response in ${timeoutMs} ms`)), timeoutMs);
+    socket.on('data', (chunk: Buffer) => {
+      text = `${text}${chunk}`.slice(0, 4_096);
+    });
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      reason = error.code ?? error.message;
+    });
+    socket.on('close', () => {
+      clearTimeout(timer);
+      resolve(text === '' ? { state: 'unreachable', reason } : parseStatus(text));
+    });
+  });
+}
+
+function parseStatus(text: string): ServerStatus {
+  const mode = /^Mode: (\S+)/m.exec(text)?.[1];
+  if (mode === 'read-only' || text.includes('not currently serving requests')) return { state: 'noQuorum' };
+  if (text.includes('not in the whitelist')) return { state: 'undisclosed' };
+  if (mode === undefined) return { state: 'unreachable', reason: 'the response is not from ZooKeeper' };
+  return {
+    state: 'serving',
+    mode,
+    version: /^Zookeeper version: ([\d.]+)/m.exec(text)?.[1] ?? 'unknown',
+    zxid: BigInt(/^Zxid: (0x[\da-f]+)/m.exec(text)?.[1] ?? 0),
+  };
+}

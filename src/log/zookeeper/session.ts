@@ -1,0 +1,308 @@
+import { PortError } from '../../core/errors.ts';
+import { isLoopback } from '../../system/network.ts';
+import { formatServer, formatZooKeeperUrl, parseZooKeeperUrl, type ZooKeeperAddress } from './address.ts';
+import type { Connection, ConnectionLost, ConnectionOptions, Reply } from './connection.ts';
+import { type DigestAuth, readDigestAuth } from './credentials.ts';
+import {
+  MAX_REQUEST_BYTES,
+  type Operation,
+  operationBytes,
+  type Rejection,
+  type WriteOutcome,
+  type ZnodeStat,
+} from './operations.ts';
+import type { ZooKeeperTls } from './socket.ts';
+
+export interface SessionOptions {
+  /** For example `zk://host1:2181,host2:2181/path`. */
+  readonly url: string;
+  /** Limits each call, and separately the search for a server if there is no connection. */
+  readonly timeoutMs: number;
+  /** The default comes from the environment (see `readDigestAuth`). New znodes are accessible only to this user. */
+  readonly auth?: DigestAuth | undefined;
+  /** Used only with a `zks://` URL. */
+  readonly tls?: ZooKeeperTls | undefined;
+}
+
+const REJECTIONS: Readonly<Record<string, Rejection>> = {
+  NO_NODE: 'noNode',
+  NODE_EXISTS: 'nodeExists',
+  BAD_VERSION: 'badVersion',
+  NOT_EMPTY: 'notEmpty',
+};
+const DENIALS = ['NO_AUTH', 'AUTH_FAILED', 'INVALID_ACL', 'BAD_ARGUMENTS', 'NO_CHILDREN_FOR_EPHEMERALS'];
+const CREDENTIALS_HINT =
+  'Set VLOG_DR_ZOOKEEPER_AUTH to the user:password that created the znodes, or correct their ACLs.';
+/** A server that has not granted a session after this time may be frozen, so the next one is tried as well. */
+const NEXT_SERVER_MS = 300;
+/** A transaction that changes nothing. See `sync`. */
+const BARRIER: readonly Operation[] = [{ type: 'check', path: '/' }];
+
+/**
+ * A client of one ensemble. It connects on the first call, and opens a new session on the next call after a connection
+ * or session is lost. Paths are relative to the path of the URL, and `/` is that znode itself.
+ *
+ * No request is ever retried. Every call may throw `PortError`: `unavailable` means that it had no effect,
+ * `outcomeUnknown` that a write was sent but not answered, and `denied` that it can never succeed. A write with an
+ * unknown outcome may still take effect after later calls.
+ *
+ * Reads come from one server, which may lag. Call `sync` first if the result decides anything.
+ */
+export class ZooKeeperSession {
+  readonly address: ZooKeeperAddress;
+  /** The normalized URL. It never contains secrets. */
+  readonly url: string;
+  readonly #timeoutMs: number;
+  readonly #options: ConnectionOptions;
+  readonly #candidates = new Set<Connection>();
+  #connection: Connection | undefined;
+  #connecting: Promise<Connection> | undefined;
+  #nextServer: number;
+  #runningSync: Promise<unknown> = Promise.resolve();
+  #nextSync: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor({ url, timeoutMs, auth = readDigestAuth(process.env), tls }: SessionOptions) {
+    this.address = parseZooKeeperUrl(url);
+    this.url = formatZooKeeperUrl(this.address);
+    this.#timeoutMs = timeoutMs;
+    this.#options = { auth, tls: this.address.usesTls ? (tls ?? {}) : undefined };
+    this.#nextServer = Math.floor(Math.random() * this.address.servers.length);
+  }
+
+  /** Returns `undefined` if the znode does not exist. */
+  async get(path: string): Promise<{ data: Buffer; stat: ZnodeStat } | undefined> {
+    return await this.#read('get', (connection) => connection.get(this.#absolute(path)));
+  }
+
+  /** Returns `undefined` if the znode does not exist. */
+  async stat(path: string): Promise<ZnodeStat | undefined> {
+    return await this.#read('stat', (connection) => connection.stat(this.#absolute(path)));
+  }
+
+  /**
+   * Returns the names in no particular order, or `undefined` if the znode does not exist. This client accepts a list of
+   * any size, but ZooKeeper's own tools cannot read one that exceeds 1 MB.
+   */
+  async children(path: string): Promise<string[] | undefined> {
+    return await this.#read('children', (connection) => connection.children(this.#absolute(path)));
+  }
+
+  /**
+   * Calls `onChange` once: when the znode's data or list of children changes, when the znode is deleted, or when the
+   * connection is lost. Returns false, and sets no watch, if the znode does not exist. Set the watch before you read, so
+   * that no change is missed. A watch does not keep the process alive.
+   */
+  async watch(path: string, what: 'data' | 'children', onChange: () => void): Promise<boolean> {
+    const isSet = await this.#read('watch', async (connection) => {
+      const reply = await connection.watch(this.#absolute(path), what, onChange);
+      return 'error' in reply ? reply : { value: true };
+    });
+    return isSet === true;
+  }
+
+  /**
+   * Guarantees that later reads see every write that was acknowledged, to any client, before this call.
+   *
+   * ZooKeeper's own `sync` request is answered by the leader alone, which may have been deposed without knowing it.
+   * This call commits a transaction that changes nothing, which needs a quorum. Concurrent callers share a transaction,
+   * but never one that was sent before they called.
+   */
+  sync(): Promise<void> {
+    this.#nextSync ??= this.#runningSync.then(() => {
+      this.#nextSync = undefined;
+      const barrier = this.#call('sync', false, (connection) => this.#commitBarrier(connection));
+      this.#runningSync = barrier.catch(() => undefined);
+      return barrier;
+    });
+    return this.#nextSync;
+  }
+
+  create(path: string, data?: Uint8Array): Promise<WriteOutcome> {
+    return this.multi([{ type: 'create', path, data }]);
+  }
+
+  set(path: string, data: Uint8Array, version?: number): Promise<WriteOutcome> {
+    return this.multi([{ type: 'set', path, data, version }]);
+  }
+
+  delete(path: string, version?: number): Promise<WriteOutcome> {
+    return this.multi([{ type: 'delete', path, version }]);
+  }
+
+  /** Applies all operations atomically, or none. Throws `denied` if they exceed `MAX_REQUEST_BYTES` in total. */
+  multi(operations: readonly Operation[]): Promise<WriteOutcome> {
+    return this.#write(operations.map((one) => ({ ...one, path: this.#absolute(one.path) })));
+  }
+
+  /** Creates a znode and its missing ancestors, including the path of the URL, without data. It is idempotent. */
+  async ensurePath(path: string): Promise<void> {
+    let current = '';
+    for (const name of this.#absolute(path).split('/').filter(Boolean)) {
+      current += `/${name}`;
+      const ancestor = current;
+      // The user may lack the permission to create an ancestor that already exists.
+      if ((await this.#read('stat', (connection) => connection.stat(ancestor))) === undefined)
+        await this.#write([{ type: 'create', path: ancestor }]);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const candidate of this.#candidates) candidate.destroy('the client was closed');
+    await this.#connection?.close();
+  }
+
+  #absolute(path: string): string {
+    return (path === '/' ? this.address.root : this.address.root + path) || '/';
+  }
+
+  async #write(operations: readonly Operation[]): Promise<WriteOutcome> {
+    const bytes = operations.reduce((sum, operation) => sum + operationBytes(operation, ''), 0);
+    if (bytes > MAX_REQUEST_BYTES)
+      throw new PortError('denied', {
+        subject: 'zookeeper write',
+        message: `the request has ${bytes} bytes, but ZooKeeper accepts at most ${MAX_REQUEST_BYTES}. It was not sent`,
+        hint: 'Write less data at once.',
+      });
+    const reply = await this.#call('write', true, (connection) => connection.multi(operations));
+    if ('value' in reply) return { ok: true, stats: reply.value };
+    const reason = REJECTIONS[reply.error];
+    if (reason === undefined) throw replyError('write', reply.error, true);
+    return { ok: false, reason, index: reply.index ?? 0 };
+  }
+
+  async #read<T>(name: string, send: (connection: Connection) => Promise<Reply<T>>): Promise<T | undefined> {
+    const reply = await this.#call(name, false, send);
+    if ('value' in reply) return reply.value;
+    if (reply.error === 'NO_NODE') return undefined;
+    throw replyError(name, reply.error, false);
+  }
+
+  async #commitBarrier(connection: Connection): Promise<void> {
+    const reply = await connection.multi(BARRIER);
+    // A transaction that an ACL rejects is also ordered by the quorum, so it is an equally good barrier.
+    if ('error' in reply && reply.error !== 'NO_AUTH') throw replyError('sync', reply.error, false);
+  }
+
+  async #call<T>(name: string, isWrite: boolean, send: (connection: Connection) => Promise<T>): Promise<T> {
+    const connection = this.#connection?.isOpen ? this.#connection : await this.#connect();
+    const subject = `zookeeper ${name}`;
+    if (this.#isClosed) throw closedError();
+    if (!connection.isOpen)
+      throw new PortError('unavailable', { subject, message: 'the connection was lost' });
+    // Replies arrive in order, so a late reply blocks all others. The next call connects to another server.
+    const timer = setTimeout(() => connection.destroy(`no reply in ${this.#timeoutMs} ms`), this.#timeoutMs);
+    try {
+      return await send(connection);
+    } catch (cause) {
+      if (!isLoss(cause)) throw cause;
+      const message = `${formatServer(connection.server)}: ${cause.message}`;
+      if (!isWrite) throw new PortError('unavailable', { subject, message, cause });
+      throw new PortError('outcomeUnknown', {
+        subject,
+        message: `${message}. The write may have happened`,
+        cause,
+      });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  #connect(): Promise<Connection> {
+    this.#connecting ??= this.#findServer().finally(() => {
+      this.#connecting = undefined;
+    });
+    return this.#connecting;
+  }
+
+  /** Tries each server once, and keeps the first session that can commit a transaction. */
+  async #findServer(): Promise<Connection> {
+    const { servers } = this.address;
+    this.#refuseCleartextPassword();
+    const { Connection } = await import('./connection.ts');
+    const attempts: Promise<Connection>[] = [];
+    const failures: { server: string; cause: unknown }[] = [];
+    let chosen: Connection | undefined;
+    const dropCandidates = (reason: string): void => {
+      for (const candidate of this.#candidates) if (candidate !== chosen) candidate.destroy(reason);
+      this.#candidates.clear();
+    };
+    const timer = setTimeout(() => dropCandidates(`no reply in ${this.#timeoutMs} ms`), this.#timeoutMs);
+    const staggerMs = Math.min(NEXT_SERVER_MS, this.#timeoutMs / (servers.length + 1));
+    const first = this.#nextServer;
+    for (const server of [...servers.slice(first), ...servers.slice(0, first)]) {
+      if (chosen !== undefined || this.#isClosed) break;
+      const candidate = new Connection(server, this.#options);
+      this.#candidates.add(candidate);
+      // The barrier keeps `sync` valid if the connection is replaced between it and the read that follows.
+      const attempt = candidate.ready
+        .then(() => this.#commitBarrier(candidate))
+        .then(() => (chosen ??= candidate));
+      attempts.push(attempt);
+      const settled = attempt.catch((cause: unknown) =>
+        failures.push({ server: formatServer(server), cause }),
+      );
+      await waitAtMost(Promise.race([settled, Promise.any(attempts).catch(() => undefined)]), staggerMs);
+    }
+    // The timer is restarted in case it fired while the process was too busy to start the last attempt.
+    timer.refresh();
+    await Promise.any(attempts).catch(() => undefined);
+    clearTimeout(timer);
+    dropCandidates('another server answered first');
+    if (this.#isClosed) {
+      chosen?.destroy('the client was closed');
+      throw closedError();
+    }
+    if (chosen === undefined) throw connectError(failures);
+    this.#nextServer = (servers.indexOf(chosen.server) + 1) % servers.length;
+    this.#connection = chosen;
+    return chosen;
+  }
+
+  #refuseCleartextPassword(): void {
+    const { servers, usesTls } = this.address;
+    if (this.#options.auth === undefined || usesTls || servers.every(({ host }) => isLoopback(host))) return;
+    throw new PortError('denied', {
+      subject: 'zookeeper connect',
+      message: `the password would cross the network unencrypted to ${this.url}, so it was not sent`,
+      hint: "Use a zks:// URL with the servers' secureClientPort.",
+    });
+  }
+}
+
+function isLoss(error: unknown): error is ConnectionLost {
+  return error instanceof Error && 'isDenied' in error;
+}
+
+function closedError(): PortError {
+  return new PortError('unavailable', {
+    subject: 'zookeeper',
+    message: 'the client was closed',
+    isTransient: false,
+  });
+}
+
+function connectError(failures: readonly { server: string; cause: unknown }[]): PortError {
+  const reasons = failures.map(
+    ({ server, cause }) => `${server}: ${cause instanceof Error ? cause.message : cause}`,
+  );
+  const isDenied = failures.every(({ cause }) => isLoss(cause) && cause.isDenied);
+  return new PortError(isDenied ? 'denied' : 'unavailable', {
+    subject: 'zookeeper connect',
+    message: `no server granted a session (${reasons.sort().join('; ')})`,
+  });
+}
+
+function replyError(name: string, code: string, isWrite: boolean): PortError {
+  const details = { subject: `zookeeper ${name}`, message: `the server replied ${code}` };
+  if (code === 'NO_AUTH') return new PortError('denied', { ...details, hint: CREDENTIALS_HINT });
+  if (DENIALS.includes(code)) return new PortError('denied', details);
+  return new PortError(isWrite ? 'outcomeUnknown' : 'unavailable', details);
+}
+
+async function waitAtMost(promise: Promise<unknown>, ms: number): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  await Promise.race([promise, new Promise((resolve) => (timer = setTimeout(resolve, ms)))]);
+  clearTimeout(timer);
+}

@@ -1,0 +1,90 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { MAX_REQUEST_BYTES, operationBytes } from '../../../src/log/zookeeper/operations.ts';
+import { describeWith } from '../../support/programs.ts';
+import { ZooKeeper } from '../../support/zookeeper.ts';
+
+const bytes = (text: string): Buffer => Buffer.from(text);
+
+describeWith('zookeeper', 'a ZooKeeper session', () => {
+  let zookeeper: ZooKeeper;
+  beforeAll(async () => {
+    zookeeper = await ZooKeeper.start();
+  });
+  afterAll(() => zookeeper.stop());
+
+  async function open(options: Parameters<ZooKeeper['session']>[0] = {}) {
+    const session = zookeeper.session(options);
+    await session.ensurePath('/');
+    return session;
+  }
+
+  test('creates, reads, lists, writes and deletes znodes under the path of its URL', async () => {
+    const session = await open();
+    expect(await session.get('/a')).toBeUndefined();
+    expect(await session.create('/a/b')).toEqual({ ok: false, reason: 'noNode', index: 0 });
+    expect(await session.create('/a', bytes('one'))).toMatchObject({ ok: true });
+    expect(await session.create('/a')).toMatchObject({ reason: 'nodeExists' });
+    expect(await session.set('/a', bytes('two'), 0)).toMatchObject({ stats: [{ version: 1 }] });
+    await session.sync();
+    expect(await session.get('/a')).toMatchObject({ data: bytes('two'), stat: { version: 1 } });
+    expect(await session.children('/')).toEqual(['a']);
+    expect(await session.delete('/a', 1)).toMatchObject({ ok: true });
+    expect(await session.stat('/a')).toBeUndefined();
+  });
+
+  test.each(['check', 'set', 'delete'] as const)(
+    '%s does not treat version 0 as any version',
+    async (type) => {
+      const session = await open();
+      await session.create('/a');
+      await session.set('/a', bytes('changed'));
+      const stale = { type, path: '/a', data: bytes('stale'), version: 0 };
+      const outcome = await session.multi([{ type: 'create', path: '/b' }, stale]);
+      expect(outcome).toEqual({ ok: false, reason: 'badVersion', index: 1 });
+      expect(await session.children('/')).toEqual(['a']);
+    },
+  );
+
+  test('sends the largest allowed request, and refuses a larger one without sending it', async () => {
+    const session = await open();
+    const room = MAX_REQUEST_BYTES - operationBytes({ type: 'create', path: '/a' }, session.address.root);
+    await expect(session.create('/a', Buffer.alloc(room + 1))).rejects.toMatchObject({ failure: 'denied' });
+    expect(await session.create('/a', Buffer.alloc(room))).toMatchObject({ ok: true });
+    expect((await session.get('/a'))?.data.length).toBe(room);
+  });
+
+  test('a watch fires when the data changes', async () => {
+    const session = await open();
+    let fired = 0;
+    expect(await session.watch('/a', 'data', () => (fired += 1))).toBe(false);
+    await session.create('/a');
+    expect(await session.watch('/a', 'data', () => (fired += 1))).toBe(true);
+    await session.set('/a', bytes('one'));
+    await session.close();
+    expect(fired).toBe(1);
+  });
+
+  test('only the same user can read the znodes that an authenticated session created', async () => {
+    const url = zookeeper.url('/private');
+    const owner = await open({ url, auth: { username: 'dr', password: 'secret' } });
+    await owner.create('/a', bytes('one'));
+    expect((await owner.get('/a'))?.data).toEqual(bytes('one'));
+    const other = zookeeper.session({ url, auth: { username: 'dr', password: 'wrong' } });
+    await expect(other.get('/a')).rejects.toMatchObject({ failure: 'denied' });
+    await expect(other.set('/a', bytes('two'))).rejects.toMatchObject({ failure: 'denied' });
+  });
+
+  test('an unanswered write has an unknown outcome, and a write without a connection has no effect', async () => {
+    const session = await open({ timeoutMs: 1_000, url: zookeeper.url('/') });
+    await expect.poll(() => session.children('/')).toContain('zookeeper');
+    zookeeper.signal(0, 'SIGSTOP');
+    try {
+      await expect(session.create('/sent')).rejects.toMatchObject({ failure: 'outcomeUnknown' });
+      await expect(session.create('/unsent')).rejects.toMatchObject({ failure: 'unavailable' });
+    } finally {
+      zookeeper.signal(0, 'SIGCONT');
+    }
+    await expect.poll(() => session.children('/')).toContain('zookeeper');
+    expect(await session.stat('/unsent')).toBeUndefined();
+  });
+});
