@@ -30,6 +30,7 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/repository/snapshots': ['zod'],
   'src/repository/data': ['zod'],
   'src/log/client': [],
+  'src/log/loglets': [],
   'src/log/wire': ['zod'],
   'src/engines/native': ['zod', 'node:path'],
   'src/plans/severalLogs': ['zod'],

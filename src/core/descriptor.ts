@@ -8,6 +8,7 @@ import { LIMITS } from './limits.ts';
 
 /** The immutable record that every store of a loglet keeps about it. */
 export type Descriptor = Frozen<z.infer<typeof descriptorSchema>>;
+export type LogletKind = Descriptor['kind'];
 /** A predecessor, as the descriptors of its successors record it. */
 export type LineageEntry = Descriptor['lineage'][number];
 
@@ -42,13 +43,22 @@ export function toSegment(descriptor: Descriptor): Segment {
 }
 
 /**
- * Reports whether a segment matches its descriptor. Fields that the chain added later are ignored, and an archive is
- * compared as the native segment that it once was. A rebuilt segment may lack its sequencer.
+ * Reports whether a segment matches its descriptor. Fields that the chain added later are ignored. A rebuilt segment
+ * may lack its sequencer.
  */
 export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean {
   const { index, logletId, start, nodeset, durability, sequencer = descriptor.sequencer } = segment;
-  const installed: Segment = { index, logletId, kind: 'native', start, nodeset, durability, sequencer };
+  const kind = knownKind(segment) ?? descriptor.kind;
+  const installed: Segment = { index, logletId, kind, start, nodeset, durability, sequencer };
   return canonicalJson(installed) === canonicalJson(toSegment(descriptor));
+}
+
+/**
+ * Returns the kind that a segment's descriptor must have. It is unknown for an archive, and for a segment that was
+ * rebuilt from a lineage, which records neither the kind nor the sequencer.
+ */
+export function knownKind({ kind, sequencer }: Segment): LogletKind | undefined {
+  return kind === 'archive' || sequencer === undefined ? undefined : kind;
 }
 
 /** Builds the descriptor of the successor of a chain's last loglet. It starts where that loglet was sealed. */

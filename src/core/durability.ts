@@ -196,6 +196,20 @@ export function describeRule({ durability, minNodesetSize, minZones }: Successor
   return `${describeDurability(durability)} on at least ${minNodesetSize} servers${zones}`;
 }
 
+/**
+ * The rule that allows a successor on a ZooKeeper ensemble. Its policy equals `all` on that one store, but it names
+ * the store. A rule that allowed `all` on any one store would let every unreachable LogServer hide a successor.
+ */
+export function ensembleRule(ensemble: ServerId): SuccessorRule {
+  return { durability: { kind: 'any-of', quorums: [[ensemble]] }, minNodesetSize: 1, minZones: 0 };
+}
+
+/** Returns the store that a rule names, if the rule has the form of `ensembleRule`. */
+export function ensembleOf({ durability, minNodesetSize }: SuccessorRule): ServerId | undefined {
+  const named = durability.kind === 'any-of' && minNodesetSize === 1 ? durability.quorums.flat() : [];
+  return named.length === 1 ? named[0] : undefined;
+}
+
 /** Whether some subset of these servers may be the nodeset of a successor under one of the rules. */
 export function canHostSuccessor(
   rules: readonly SuccessorRule[],

@@ -3,6 +3,7 @@ export const LIMITS = {
   nodesetSize: 64,
   segmentsPerChain: 1_000_000,
   lineageLength: 8,
+  stripes: 16,
   descriptorBytes: 256 * 1024,
   entryBytes: 8 * 1024 * 1024,
   batchBytes: 16 * 1024 * 1024,

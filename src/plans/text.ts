@@ -4,6 +4,7 @@ import { describeDurability, type NodesetMember } from '../core/durability.ts';
 import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
+import { replicaGroups } from '../core/stripes.ts';
 import { missingFlags } from './consent.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
@@ -57,7 +58,9 @@ export function nodesetText(
   nodeset: readonly NodesetMember[],
   durability?: Parameters<typeof describeDurability>[0],
 ): string {
-  const members = nodeset.map((member) => member.serverId).join(',');
+  const members = replicaGroups(nodeset)
+    .map((group) => group.map((member) => member.serverId).join(','))
+    .join(' | ');
   return durability === undefined ? members : `${members} (${describeDurability(durability)})`;
 }
 

@@ -46,7 +46,7 @@ export const MUTATIONS: readonly Mutation[] = [
         instead: 'const possible = responders[0]?.localTail ?? loglet.start;',
       },
       {
-        code: 'const whole = await loglet.repair(chain.generation, answers.copies, inferred.tail);',
+        code: 'const whole = await stores.repair(chain.generation, answers.copies, inferred.tail);',
         instead: 'const whole = new Set<ServerId>();',
       },
     ],

@@ -50,11 +50,22 @@ export const generationSchema = z.strictObject({
   recoveryId: recoveryIdSchema,
 });
 
+export const stripeSchema = z
+  .number()
+  .int()
+  .min(0)
+  .max(LIMITS.stripes - 1);
+
+/** The kinds of loglet that can accept appends. */
+export const logletKindSchema = z.enum(['native', 'striped', 'zookeeper']);
+
 /** One store of a loglet. Membership belongs to the store, not the server, so a replaced disk is not a member. */
 export const nodesetMemberSchema = z.strictObject({
   serverId: serverIdSchema,
   storeId: storeIdSchema,
   location: locationSchema,
+  /** Set if the loglet is striped over separate nodesets. The store then holds only the positions of this stripe. */
+  stripe: stripeSchema.exactOptional(),
 });
 export const nodesetSchema = z.array(nodesetMemberSchema).min(1).max(LIMITS.nodesetSize);
 
@@ -106,10 +117,15 @@ export const snapshotPolicySchema = z.strictObject({
   repositoryId: z.uuid().exactOptional(),
 });
 
+const processSchema = z.strictObject({ serverId: serverIdSchema, incarnation: incarnationSchema });
+
 /**
  * Identifies the process that assigns positions in a loglet. It is one incarnation of a server, not the server itself.
  */
-export const sequencerSchema = z.strictObject({ serverId: serverIdSchema, incarnation: incarnationSchema });
+export const sequencerSchema = processSchema.extend({
+  /** The sequencer of each stripe of a striped loglet. The first one is the process that assigns positions. */
+  stripes: z.array(processSchema).min(1).max(LIMITS.stripes).exactOptional(),
+});
 
 /** JSON text of any core value: positions become decimal strings, absent members are left out. */
 export function toJson(value: unknown, indent?: number): string {

@@ -77,9 +77,11 @@ class Table<T extends object> {
 
 /** Packs one or more segments. They must have consecutive indexes, and each must start where the previous one ends. */
 export function packSegments(segments: readonly Segment[]): string {
-  const members = new Table<NodesetMember>((one) => `${one.serverId} ${one.storeId} ${one.location}`);
+  const members = new Table<NodesetMember>(
+    (one) => `${one.serverId} ${one.storeId} ${one.location} ${one.stripe}`,
+  );
   const sequencers = new Table<NonNullable<Segment['sequencer']>>(
-    (one) => `${one.serverId} ${one.incarnation}`,
+    (one) => `${one.serverId} ${one.incarnation} ${JSON.stringify(one.stripes)}`,
   );
   const details = new Table<object>(toJson);
   const json = JSON.stringify({

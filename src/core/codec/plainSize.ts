@@ -21,8 +21,8 @@ export function jsonBytes(value: object): number {
   return Buffer.byteLength(toJson(value));
 }
 
-function mostBytes({ nodeset, durability, copies, loss, lost, archive }: Segment): number {
-  return [nodeset, durability, copies, loss, lost, archive].reduce(
+function mostBytes({ nodeset, durability, copies, loss, lost, archive, sequencer }: Segment): number {
+  return [nodeset, durability, copies, loss, lost, archive, sequencer?.stripes].reduce(
     (sum, value) => sum + (value === undefined ? 0 : sharedBytes(value)),
     FIXED_BYTES.most,
   );

@@ -9,6 +9,7 @@ import {
   locationSchema,
   logIdSchema,
   logletIdSchema,
+  logletKindSchema,
   nodesetSchema,
   pointIdSchema,
   positionSchema,
@@ -31,10 +32,10 @@ export const segmentSchema = z.strictObject({
   index: indexSchema,
   logletId: logletIdSchema,
   /**
-   * An `archive` segment was once native. None of its servers is left, and its entries are read in place from a
+   * An `archive` segment once had another kind. None of its servers is left, and its entries are read in place from a
    * repository.
    */
-  kind: z.enum(['native', 'archive']),
+  kind: z.enum([...logletKindSchema.options, 'archive']),
   start: positionSchema,
   /** Exclusive. Absent on the last segment only; equal to the next one's `start`. */
   end: positionSchema.exactOptional(),
@@ -151,7 +152,7 @@ export const descriptorSchema = z.strictObject({
   clusterId: clusterIdSchema,
   logId: logIdSchema,
   logletId: logletIdSchema,
-  kind: z.literal('native'),
+  kind: logletKindSchema,
   index: indexSchema,
   start: positionSchema,
   nodeset: nodesetSchema,
@@ -263,6 +264,8 @@ export const serverStatusSchema = z.strictObject({
   storeId: storeIdSchema,
   clusterId: clusterIdSchema,
   location: locationSchema,
+  /** Set if the store is a ZooKeeper ensemble. A LogServer never sends this field. */
+  kind: z.literal('zookeeper').exactOptional(),
   /** Absent on a store that was formatted and not yet admitted. */
   generation: generationSchema.exactOptional(),
   /** The store is permanently out of service, and rejects every generation. */

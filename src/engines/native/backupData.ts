@@ -6,11 +6,11 @@ import { largest } from '../../core/compare.ts';
 import { DrError, ignorePortError, messageOf } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { joined } from '../../core/reconstruct/segments.ts';
-import { describeReplies, type Reply } from '../../log/client/askAll.ts';
+import { describeReplies, type Reply } from '../../log/askAll.ts';
 import type { LogContext } from '../../log/client/context.ts';
 import { commitBound, endIsFinal, isKnownActive } from '../../log/client/finality.ts';
-import type { Loglet } from '../../log/client/loglets/loglet.ts';
-import { openLoglet } from '../../log/client/loglets/loglets.ts';
+import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
+import type { Loglet } from '../../log/loglets/Loglet.ts';
 import { entryBytes, type SegmentRef } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -134,7 +134,7 @@ async function determined(ctx: LogContext, segment: Segment): Promise<Position> 
   const loglet = openLoglet(segment, ctx.logServers);
   const end = endOfSegment(segment);
   const [answers, acknowledged] = await Promise.all([
-    loglet.states(),
+    storesOf(segment, ctx.logServers).states(),
     end === undefined ? acknowledgedBy(loglet) : undefined,
   ]);
   // If one member is down, the others may not yet have been told of the acknowledgement.
@@ -146,7 +146,7 @@ async function determined(ctx: LogContext, segment: Segment): Promise<Position> 
 }
 
 async function acknowledgedBy(loglet: Loglet): Promise<Position | undefined> {
-  const answer = await ignorePortError(() => loglet.acknowledgedTail());
+  const answer = await ignorePortError(() => loglet.tail());
   return answer?.ok ? answer.value.tail : undefined;
 }
 

@@ -2,7 +2,7 @@ import type { Chain } from '../../core/chain.ts';
 import type { Location } from '../../core/durability.ts';
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
-import { askAll } from '../../log/client/askAll.ts';
+import { askAll } from '../../log/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
 import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/client/context.ts';
 import { assertOurs, type CreateLogRequest } from '../../log/client/createLog.ts';

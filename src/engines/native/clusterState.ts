@@ -7,7 +7,7 @@ import type { Finding } from '../../core/findings/finding.ts';
 import { runChecks } from '../../core/findings/findings.ts';
 import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
 import type { LogId, LogletId, Position, StoreId } from '../../core/ids.ts';
-import { askAll } from '../../log/client/askAll.ts';
+import { askAll } from '../../log/askAll.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { Cluster } from './cluster.ts';
 import { classifyAccessFailure } from './inventories.ts';

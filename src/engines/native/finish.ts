@@ -1,9 +1,9 @@
 import { type Chain, chainProblems, lastSegment } from '../../core/chain.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { showsUnsealed } from '../../log/client/finality.ts';
-import { openLoglet } from '../../log/client/loglets/loglets.ts';
 import { replaceChain } from '../../log/client/reconfigure/install.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
+import { storesOf } from '../../log/loglets/kinds.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
@@ -115,7 +115,7 @@ export async function awaitsSnapshot(cluster: Cluster, chain: Chain): Promise<bo
 /** Whether the servers that answer show that the last loglet accepts appends. */
 export async function isWritable(cluster: Cluster, chain: Chain): Promise<boolean> {
   const last = lastSegment(chain);
-  const { copies } = await openLoglet(last, cluster.logServers).states();
+  const { copies } = await storesOf(last, cluster.logServers).states();
   return showsUnsealed(
     last,
     copies.filter((copy) => copy.state.activatedAt !== undefined),

@@ -5,9 +5,9 @@ import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { givenUpIn, type Holding, listHoldings } from '../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
-import type { Reply } from '../../log/client/askAll.ts';
-import { readCopy } from '../../log/client/loglets/readCopy.ts';
+import type { Reply } from '../../log/askAll.ts';
 import type { LogServer, StoppedServer } from '../../log/LogServer.ts';
+import { readCopy } from '../../log/loglets/readCopy.ts';
 import type { Cluster } from './cluster.ts';
 import { observe } from './observe.ts';
 

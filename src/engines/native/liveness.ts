@@ -3,7 +3,7 @@ import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
 import { listed } from '../../core/logNames.ts';
-import { askAll, type Reply } from '../../log/client/askAll.ts';
+import { askAll, type Reply } from '../../log/askAll.ts';
 import type { Cluster } from './cluster.ts';
 
 /** Adds to each unreachable server which of the other servers can reach it. */

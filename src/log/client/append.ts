@@ -2,9 +2,9 @@ import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import type { AppendOutcome, Refusal } from '../LogServer.ts';
+import { openLoglet } from '../loglets/kinds.ts';
 import { type LogContext, pause } from './context.ts';
 import { endIsFinal, isKnownActive } from './finality.ts';
-import { openLoglet } from './loglets/loglets.ts';
 import { complete, reconfigure } from './reconfigure/reconfigure.ts';
 
 /** The outcome for one payload. */

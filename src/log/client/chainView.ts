@@ -6,9 +6,9 @@ import type { LogId, ServerId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState } from '../../core/logletState.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { LogServer } from '../LogServer.ts';
+import { storesOf } from '../loglets/kinds.ts';
+import { askStates } from '../loglets/stores.ts';
 import type { ChainCache, MetaStore } from '../MetaStore.ts';
-import { askStates } from './loglets/loglet.ts';
-import { openLoglet } from './loglets/loglets.ts';
 
 /** The result of reading the register. Only `read` can change the known chain. */
 type RegisterRead =
@@ -234,7 +234,7 @@ export async function followed(servers: Servers, chain: Chain): Promise<Chain> {
 
 async function findNext(servers: Servers, chain: Chain): Promise<Chain | undefined> {
   const last = lastSegment(chain);
-  const { copies } = await openLoglet(last, servers).states();
+  const { copies } = await storesOf(last, servers).states();
   const records = copies.flatMap(({ state }) => state.close ?? []);
   const [record] = records;
   // Two different close records come from two control planes. Only a recovery can decide which one is right.

@@ -2,10 +2,10 @@ import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/cha
 import { DrError, ignorePortError, isPortError } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
-import { describeReplies } from './askAll.ts';
+import { describeReplies } from '../askAll.ts';
+import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import { type LogContext, pause } from './context.ts';
 import { determinedTail, isKnownActive, showsUnsealed } from './finality.ts';
-import { openLoglet } from './loglets/loglets.ts';
 import { complete, reconfigure, successorStart } from './reconfigure/reconfigure.ts';
 
 export type Tail =
@@ -42,7 +42,7 @@ export async function checkTail(ctx: LogContext, { finish = false }: CheckTailOp
 export async function assertTailObservable(ctx: LogContext): Promise<void> {
   const last = lastSegment(await ctx.view.usable());
   if (last.loss !== undefined) return;
-  const { copies, replies } = await openLoglet(last, ctx.logServers).states();
+  const { copies, replies } = await storesOf(last, ctx.logServers).states();
   if (copies.length > 0) return;
   const isDenied = replies.some((reply) => reply.kind === 'nothing' && isPortError(reply.error, 'denied'));
   throw new DrError(isDenied ? 'E_DENIED' : 'E_UNREACHABLE', {
@@ -59,8 +59,8 @@ export async function assertTailObservable(ctx: LogContext): Promise<void> {
 async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position | undefined> {
   const segment = lastSegment(chain);
   const loglet = openLoglet(segment, ctx.logServers);
-  const asked = ignorePortError(() => loglet.acknowledgedTail());
-  const [answer, answers] = await Promise.all([asked, loglet.states()]);
+  const asked = ignorePortError(() => loglet.tail());
+  const [answer, answers] = await Promise.all([asked, storesOf(segment, ctx.logServers).states()]);
   if (answer?.ok !== true || !showsUnsealed(segment, answers.copies)) return undefined;
   // Until the loglet is active, its start is not final, so the log could still turn out to end elsewhere.
   return (await isKnownActive(ctx, segment, answers)) ? answer.value.tail : undefined;
@@ -132,7 +132,7 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   }
   // The log ends at the position at which an operator accepted a loss.
   if (last.loss !== undefined && from >= last.loss.from) return undefined;
-  const { copies } = await openLoglet(last, ctx.logServers).states();
+  const { copies } = await storesOf(last, ctx.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const end = inferTail(last, foreseenAtSeal(answers));
   if (end.kind === 'tail' && end.tail <= from) return undefined;
@@ -147,7 +147,7 @@ async function unreadIn(ctx: LogContext, chain: Chain, from: Position): Promise<
 }
 
 async function findUnreachable({ logServers }: LogContext, segment: Segment): Promise<ServerId[]> {
-  const { copies } = await openLoglet(segment, logServers).states();
+  const { copies } = await storesOf(segment, logServers).states();
   const given = new Set(copies.map(({ serverId }) => serverId));
   return segment.nodeset.map(({ serverId }) => serverId).filter((id) => !given.has(id));
 }

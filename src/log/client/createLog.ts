@@ -14,13 +14,13 @@ import {
 } from '../../core/ids.ts';
 import type { LogletState, ServerStatus } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
+import { agreed, describeReplies } from '../askAll.ts';
 import type { LogServer } from '../LogServer.ts';
-import { agreed, describeReplies } from './askAll.ts';
+import { openLoglet } from '../loglets/kinds.ts';
+import { chooseNodeset, rotationOffset } from '../loglets/nodeset.ts';
+import { provision } from '../loglets/stores.ts';
 import { metaStoreFailed } from './chainView.ts';
 import type { LogContext } from './context.ts';
-import { provision } from './loglets/loglet.ts';
-import { openLoglet } from './loglets/loglets.ts';
-import { chooseNodeset, rotationOffset } from './nodeset.ts';
 import { completeLast } from './reconfigure/activate.ts';
 import { replaceChain } from './reconfigure/install.ts';
 import { inBrackets, type LiveServers, probeServers } from './reconfigure/provision.ts';

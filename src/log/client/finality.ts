@@ -3,9 +3,9 @@ import { largest } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../core/quorum.ts';
 import { committedLowerBound, tailAnswer } from '../../core/tail.ts';
+import { storesOf } from '../loglets/kinds.ts';
+import type { Copy, Responses } from '../loglets/stores.ts';
 import type { LogContext } from './context.ts';
-import type { Copy, Responses } from './loglets/loglet.ts';
-import { openLoglet } from './loglets/loglets.ts';
 
 /** Whether these copies show that the loglet is active on a commit quorum, which makes every earlier end final. */
 export function showsActive(segment: Segment, copies: readonly Copy[]): boolean {
@@ -35,7 +35,7 @@ export function commitBound(segment: Segment, copies: readonly Copy[]): Position
  */
 export async function isKnownActive(ctx: LogContext, segment: Segment, seen?: Responses): Promise<boolean> {
   if (ctx.knownActive.has(segment.logletId)) return true;
-  const { copies } = seen ?? (await openLoglet(segment, ctx.logServers).states());
+  const { copies } = seen ?? (await storesOf(segment, ctx.logServers).states());
   if (!showsActive(segment, copies)) return false;
   ctx.knownActive.add(segment.logletId);
   return true;
@@ -61,7 +61,7 @@ export async function endIsFinal(ctx: LogContext, chain: Chain, segment: Segment
  */
 export async function determinedTail(ctx: LogContext, chain: Chain): Promise<Position> {
   for (const segment of [...chain.segments].reverse()) {
-    const answers = await openLoglet(segment, ctx.logServers).states();
+    const answers = await storesOf(segment, ctx.logServers).states();
     const acknowledged = answers.copies
       .map(({ state }) => state.knownCommitted)
       .reduce(largest, segment.start);

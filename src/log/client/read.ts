@@ -3,13 +3,13 @@ import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
-import { describeReplies, type Reply } from './askAll.ts';
+import { describeReplies, type Reply } from '../askAll.ts';
+import type { ArchiveSource } from '../loglets/archive.ts';
+import { openLoglet, storesOf } from '../loglets/kinds.ts';
+import type { LogletRead } from '../loglets/readCopy.ts';
 import { type Unread, unreadFrom, unreadText } from './checkTail.ts';
 import type { LogContext } from './context.ts';
 import { commitBound, endIsFinal } from './finality.ts';
-import type { Loglet } from './loglets/loglet.ts';
-import { type ArchiveSource, openLoglet } from './loglets/loglets.ts';
-import type { LogletRead } from './loglets/readCopy.ts';
 import { SegmentPrefetch } from './readAhead.ts';
 
 export interface ReadOptions {
@@ -132,7 +132,7 @@ async function readSegment(
   // In the common case, a store knows that the entries are committed and serves them in a single request.
   const served = await loglet.read({ from, to: end, determined: false });
   if (served.read === 'entries') return served.entries;
-  const to = await determinedEnd(ctx, chain, segment, { loglet, end });
+  const to = await determinedEnd(ctx, chain, segment, end);
   if (from >= to) return [];
   const found = await loglet.read({ from, to, determined: true });
   if (found.read === 'entries') return found.entries;
@@ -168,10 +168,10 @@ async function determinedEnd(
   ctx: LogContext,
   chain: Chain,
   segment: Segment,
-  { loglet, end }: { loglet: Loglet; end: Position },
+  end: Position,
 ): Promise<Position> {
   if (await endIsFinal(ctx, chain, segment)) return end;
-  const bound = commitBound(segment, (await loglet.states()).copies);
+  const bound = commitBound(segment, (await storesOf(segment, ctx.logServers).states()).copies);
   return bound < end ? bound : end;
 }
 

@@ -2,9 +2,9 @@ import type { Chain, Entry, Segment } from '../../core/chain.ts';
 import { endOfSegment } from '../../core/chain.ts';
 import { least } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
+import { openLoglet } from '../loglets/kinds.ts';
+import type { LogletRead } from '../loglets/readCopy.ts';
 import type { LogContext } from './context.ts';
-import { openLoglet } from './loglets/loglets.ts';
-import type { LogletRead } from './loglets/readCopy.ts';
 
 /** Each prefetched segment holds at most one chunk in memory. */
 const SEGMENTS_AHEAD = 8;

@@ -1,14 +1,14 @@
-import { type Chain, trimChain } from '../../core/chain.ts';
+import { type Chain, lastSegment, segmentAt, trimChain } from '../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../core/descriptor.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { sameGeneration } from '../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import { askAll, describeReplies } from '../askAll.ts';
 import type { LogServer } from '../LogServer.ts';
-import { askAll, describeReplies } from './askAll.ts';
+import { openLoglet, storesOf } from '../loglets/kinds.ts';
+import { stopIfFenced } from '../loglets/stores.ts';
 import type { LogContext } from './context.ts';
 import { determinedTail, endIsFinal, isKnownActive } from './finality.ts';
-import { stopIfFenced } from './loglets/loglet.ts';
-import { openLoglet } from './loglets/loglets.ts';
 import { replaceChain, snapshotBestEffort } from './reconfigure/install.ts';
 
 export interface Trimmed {
@@ -79,9 +79,15 @@ async function assertDetermined(ctx: LogContext, chain: Chain, trimPoint: Positi
 
 async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise<Trimmed> {
   const { trimPoint } = chain;
-  const replies = await askAll(ctx.logServers, ctx.logServers.keys(), (server) =>
-    server.trim(chain.generation, ctx.logId, trimPoint),
-  );
+  const segment = segmentAt(chain, trimPoint) ?? lastSegment(chain);
+  const holders = storesOf(segment, ctx.logServers).holders();
+  // The other servers also record the trim point. They may hold earlier loglets, and a rebuild needs it as evidence.
+  const others = [...ctx.logServers.keys()].filter((id) => !holders.includes(id));
+  const [ofHolders, ofOthers] = await Promise.all([
+    openLoglet(segment, ctx.logServers).trim(chain.generation, ctx.logId, trimPoint),
+    askAll(ctx.logServers, others, (server) => server.trim(chain.generation, ctx.logId, trimPoint)),
+  ]);
+  const replies = [...ofHolders, ...ofOthers].filter(({ serverId }) => ctx.logServers.has(serverId));
   stopIfFenced(chain.generation, replies);
   await dropBelow(ctx, chain, before);
   return { trimPoint, behind: describeReplies(replies) };
@@ -92,7 +98,7 @@ async function dropBelow(ctx: LogContext, chain: Chain, before: Chain): Promise<
   const retained = new Set(chain.segments.map((segment) => segment.logletId));
   for (const segment of before.segments) {
     if (retained.has(segment.logletId) || !(await endIsFinal(ctx, before, segment))) continue;
-    await openLoglet(segment, ctx.logServers).drop(chain.generation);
+    await storesOf(segment, ctx.logServers).drop(chain.generation);
   }
 }
 
@@ -131,7 +137,7 @@ export async function dropOrphan(
   const members = new Set(descriptor.nodeset.map((member) => member.serverId));
   const others = holders.filter((id) => !members.has(id));
   const replies = [
-    ...(await openLoglet(toSegment(descriptor), ctx.logServers).drop(chain.generation)),
+    ...(await storesOf(toSegment(descriptor), ctx.logServers).drop(chain.generation)),
     ...(await askAll(ctx.logServers, others, (server) => server.drop(chain.generation, descriptor.logletId))),
   ];
   const retained = describeReplies(replies);

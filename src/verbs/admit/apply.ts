@@ -3,7 +3,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { listed } from '../../core/logNames.ts';
-import { askAll, describeReplies } from '../../log/client/askAll.ts';
+import { askAll, describeReplies } from '../../log/askAll.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';

@@ -4,7 +4,7 @@ import { type Descriptor, descriptorDigest, toSegment } from '../../core/descrip
 import { isPortError } from '../../core/errors.ts';
 import { sameGeneration } from '../../core/generation.ts';
 import type { LogletId, ServerId } from '../../core/ids.ts';
-import { askAll } from '../../log/client/askAll.ts';
+import { askAll } from '../../log/askAll.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';

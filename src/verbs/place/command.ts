@@ -28,9 +28,9 @@ import {
 } from '../../core/placement/tolerance.ts';
 import type { Config } from '../../engines/config/config.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
-import { askAll } from '../../log/client/askAll.ts';
+import { askAll } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';
-import { chooseNodeset } from '../../log/client/nodeset.ts';
+import { chooseNodeset } from '../../log/loglets/nodeset.ts';
 import { listOf } from '../../plans/text.ts';
 import {
   assessPlacement,

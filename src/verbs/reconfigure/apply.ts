@@ -2,6 +2,7 @@ import { type Chain, lastSegment } from '../../core/chain.ts';
 import { describeDurability, sameDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
+import { replicaGroups } from '../../core/stripes.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
@@ -10,6 +11,7 @@ import type { Draft } from '../../plans/plan.ts';
 import type { LogVerb } from '../../plans/severalLogs/flow.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
 import { rulesFor } from './observe.ts';
+import { type Placement, placementText, toPlacement } from './placement.ts';
 import {
   draftReconfigure,
   type ReconfiguredStep,
@@ -38,15 +40,14 @@ function reconfigureSteps(
         run: assertLast,
       },
       prepare &&
-        wish.durability &&
         installed.from({
           name: 'prepare',
-          describe: `Seal loglet ${last.logletId}, and continue in a loglet that allows its successor to use the policy ${describeDurability(wish.durability)}. Changing the policy takes two reconfigurations.`,
+          describe: `Seal loglet ${last.logletId}, and continue in a loglet that allows its successor to use ${wish.durability ? `the policy ${describeDurability(wish.durability)}. Changing the policy` : 'ZooKeeper. This first move to the ensemble'} takes two reconfigurations.`,
           run: (input) => run(input, { suspect: last.logletId }),
         }),
       installed.from({
         name: 'reconfigure',
-        describe: `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and continue in a new one on ${successor?.nodeset.map(({ serverId }) => serverId).join(', ')} (${successor && describeDurability(successor.durability)}).`,
+        describe: `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and continue in a new one on ${successor && placementText(successor)}.`,
         run: (input) => run(input, { ...wish, suspect: (installed.optional ?? last).logletId }),
       }),
     ],
@@ -84,22 +85,38 @@ async function run(
 }
 
 function toStepResult(outcome: ReconfiguredStep['outcome'], chain: Chain): ReconfiguredStep {
-  const { logletId, start, nodeset, durability } = lastSegment(chain);
+  const last = lastSegment(chain);
+  const { logletId, start } = last;
   const { version, segments } = chain;
-  return { outcome, version, segments: segments.length, logletId, start, nodeset, durability };
+  return { outcome, version, segments: segments.length, logletId, start, ...toPlacement(last) };
 }
 
-/** Whether a loglet has the requested servers and durability policy. */
+/** Whether a loglet has the requested kind, servers and durability policy. */
 export function matchesRequest(
-  { nodeset, durability: actual }: Pick<ReconfiguredStep, 'nodeset' | 'durability'>,
-  { servers, exclude = [], durability, nodesetSize }: ReconfigurePlan['wish'],
+  actual: Placement,
+  {
+    kind,
+    stripes,
+    separateNodesets = false,
+    servers,
+    exclude = [],
+    durability,
+    nodesetSize,
+  }: ReconfigurePlan['wish'],
 ): boolean {
+  const { nodeset, logletKind = 'native' } = actual;
+  const groups = replicaGroups(nodeset);
   const members = nodeset.map((member) => member.serverId);
   return (
+    (kind === undefined || kind === logletKind) &&
+    (stripes === undefined || stripes === actual.stripes) &&
+    (kind !== 'striped' || groups.length === (separateNodesets ? actual.stripes : 1)) &&
     (servers === undefined || [...servers].sort().join() === [...members].sort().join()) &&
     !exclude.some((id) => members.includes(id)) &&
-    (durability === undefined || sameDurability(durability, actual)) &&
-    (nodesetSize === undefined || servers !== undefined || members.length === nodesetSize)
+    (durability === undefined || sameDurability(durability, actual.durability)) &&
+    (nodesetSize === undefined ||
+      servers !== undefined ||
+      groups.every(({ length }) => length === nodesetSize))
   );
 }
 

@@ -1,7 +1,9 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import type { Segment } from '../../core/chain.ts';
+import { logletKindSchema } from '../../core/codec/common.ts';
 import { type Durability, describeDurability, parseDurability } from '../../core/durability.ts';
+import { LIMITS } from '../../core/limits.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import type { Config } from '../../engines/config/config.ts';
@@ -10,19 +12,22 @@ import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
 import { endLog } from '../seal/command.ts';
 import { matchesRequest, planReconfigure, reconfigureKind } from './apply.ts';
 import { observeReconfigure, type RequestedChange } from './observe.ts';
+import { toPlacement } from './placement.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers. */
 export const reconfigureCommand: Command<PlanApp> = async (app, names, options) => {
   const wish = parseRequest(options);
   requireLogNames(names, options);
   const connection = await app.connectAny();
-  if (connection.engine === 'restate')
+  if (connection.engine === 'restate') {
+    if (wish.kind !== undefined) throw usageError('--kind and --stripes apply only to native clusters.');
     return endLog(app, connection, { logs: names, command: 'reconfigure' }, options);
+  }
   checkPolicy(wish, connection.config);
   const request = {
     names,
     kind: reconfigureKind,
-    isAsRequested: (last: Segment) => matchesRequest(last, wish),
+    isAsRequested: (last: Segment) => matchesRequest(toPlacement(last), wish),
   };
   return planForLogs(app, connection, request, options, async (cluster, log) => {
     const state = await observeReconfigure(cluster, log, wish);
@@ -35,12 +40,35 @@ function parseRequest(options: Options): RequestedChange {
   const nodesetSize = options.count('nodesetSize', 1);
   const servers = options.servers('servers');
   const exclude = options.servers('exclude');
+  const layout = parseLayout(options);
+  if (layout.kind === 'zookeeper' && (durability !== undefined || nodesetSize !== undefined))
+    throw usageError(
+      '--durability and --nodeset-size do not apply to a ZooKeeper loglet, because the ensemble replicates it.',
+    );
   return {
+    ...layout,
     ...(durability && { durability }),
     ...(nodesetSize !== undefined && { nodesetSize }),
     ...(servers.length > 0 && { servers }),
     ...(exclude.length > 0 && { exclude }),
   };
+}
+
+/** `--stripes` and `--separate-nodesets` imply `--kind striped`. */
+function parseLayout(options: Options): Pick<RequestedChange, 'kind' | 'stripes' | 'separateNodesets'> {
+  const text = options.text('kind');
+  const stripes = options.count('stripes', 1);
+  const separateNodesets = options.flag('separateNodesets');
+  const isStriped = stripes !== undefined || separateNodesets;
+  if (text === undefined && !isStriped) return {};
+  const { data: kind } = logletKindSchema.safeParse(text?.toLowerCase() ?? 'striped');
+  if (kind === undefined)
+    throw usageError(`--kind takes native, striped or zookeeper, not ${JSON.stringify(text)}.`);
+  if (isStriped && kind !== 'striped')
+    throw usageError('--stripes and --separate-nodesets apply only to --kind striped.');
+  if (stripes !== undefined && stripes > LIMITS.stripes)
+    throw usageError(`A loglet has at most ${LIMITS.stripes} stripes, not ${stripes}.`);
+  return { kind, ...(stripes !== undefined && { stripes }), ...(separateNodesets && { separateNodesets }) };
 }
 
 /** A policy given on the command line must tolerate the same failures as the configured policy. */

@@ -1,12 +1,11 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
-import type { Durability, NodesetMember } from '../../core/durability.ts';
+import type { Durability } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { assertRoom } from '../../core/registerSize.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { type Cluster, logContext } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
-import { openLoglet } from '../../log/client/loglets/loglets.ts';
 import {
   chooseSuccessor,
   probeServers,
@@ -14,6 +13,8 @@ import {
   stopIfLater,
 } from '../../log/client/reconfigure/provision.ts';
 import { contradicted } from '../../log/client/reconfigure/seal.ts';
+import { storesOf } from '../../log/loglets/kinds.ts';
+import { type Placement, toPlacement } from './placement.ts';
 
 /** The operator's requirements for the successor loglet. */
 export type RequestedChange = Omit<SuccessorRequest, 'retire'>;
@@ -23,7 +24,7 @@ export interface ReconfigureState {
   readonly chain: Chain;
   /** The members of the last loglet that replied with the state of their copy. */
   readonly responders: readonly ServerId[];
-  readonly successor?: { readonly nodeset: readonly NodesetMember[]; readonly durability: Durability };
+  readonly successor?: Placement;
   /** The reason why no successor can be chosen. */
   readonly problem?: string;
 }
@@ -43,7 +44,7 @@ export async function observeReconfigure(
     });
   const chain = await currentRegister(cluster, logId);
   const last = lastSegment(chain);
-  const { copies } = await openLoglet(last, cluster.logServers).states();
+  const { copies } = await storesOf(last, cluster.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const inferred = inferTail(last, foreseenAtSeal(answers));
   // Sealing the loglet would fail with the same contradiction.
@@ -64,12 +65,13 @@ async function preview(
   stopIfLater(live, chain.generation);
   try {
     // A policy change takes two reconfigurations: the first loglet allows the policy that the second one uses.
-    const asked =
-      request.durability === undefined
-        ? chain
-        : { ...chain, nextRules: rulesFor(cluster, request.durability) };
-    const { nodeset, durability } = chooseSuccessor(ctx, asked, live, { request, effect: '' });
-    return { successor: { nodeset, durability } };
+    // The same is true of a move to an ensemble that was configured after the last loglet was created.
+    const nextRules =
+      request.kind === 'zookeeper'
+        ? [...chain.nextRules, ...cluster.policy.nextRules]
+        : request.durability && rulesFor(cluster, request.durability);
+    const asked = nextRules === undefined ? chain : { ...chain, nextRules };
+    return { successor: toPlacement(chooseSuccessor(ctx, asked, live, { request, effect: '' })) };
   } catch (error) {
     if (!(error instanceof DrError) || error.code !== 'E_NO_ADMISSIBLE_NODESET') throw error;
     return { problem: error.message.trim() };

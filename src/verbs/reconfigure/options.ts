@@ -8,9 +8,16 @@ export const reconfigure: readonly CommandSpec<App>[] = [
     summary: 'move logs to new loglets',
     description:
       'Seals the last loglet of each log, and continues the log in a new loglet on reachable servers. Appends pause briefly, and clients follow automatically. Without --apply, it only prints the plan.',
-    examples: ['vlog-dr reconfigure orders --apply', 'vlog-dr reconfigure --all --exclude s1 --apply'],
+    examples: [
+      'vlog-dr reconfigure orders --apply',
+      'vlog-dr reconfigure --all --exclude s1 --apply',
+      'vlog-dr reconfigure orders --kind striped --stripes 4 --apply',
+    ],
     options: [
       ['--all', 'every log for which `assess` recommends it, or that does not match these options'],
+      ['--kind <KIND>', 'native, striped or zookeeper (default: the kind of the last loglet)'],
+      ['--stripes <N>', 'the number of stripes of a striped loglet'],
+      ['--separate-nodesets', 'give each stripe its own servers'],
       ['--servers <A,B,…>', 'use exactly these servers', 'repeat'],
       ['--exclude <A,…>', 'do not use these servers', 'repeat'],
       [

@@ -5,7 +5,7 @@ import {
   type Frozen,
   logIdSchema,
   logletIdSchema,
-  nodesetSchema,
+  logletKindSchema,
   positionSchema,
   serverIdSchema,
   versionSchema,
@@ -15,10 +15,9 @@ import type { ClusterId, ServerId } from '../../core/ids.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { anyOfText, endingText, listOf, names, nodesetText, settleText, titleOf } from '../../plans/text.ts';
+import { anyOfText, endingText, listOf, names, settleText, titleOf } from '../../plans/text.ts';
 import type { ReconfigureState } from './observe.ts';
-
-const placementSchema = z.strictObject({ nodeset: nodesetSchema, durability: durabilitySchema });
+import { placementSchema, placementText, toPlacement } from './placement.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one. */
 export const reconfigurePlanSchema = z.strictObject({
@@ -38,12 +37,15 @@ export const reconfigurePlanSchema = z.strictObject({
   }),
   /** The operator's request. Omitted fields come from the configuration. */
   wish: z.strictObject({
+    kind: logletKindSchema.exactOptional(),
+    stripes: z.number().int().min(1).exactOptional(),
+    separateNodesets: z.boolean().exactOptional(),
     durability: durabilitySchema.exactOptional(),
     nodesetSize: z.number().int().min(1).exactOptional(),
     servers: z.array(serverIdSchema).exactOptional(),
     exclude: z.array(serverIdSchema).exactOptional(),
   }),
-  /** Whether an intermediate loglet is needed, because the last loglet does not allow the requested policy. */
+  /** Whether an intermediate loglet is needed, because the last loglet does not allow the requested policy or kind. */
   prepare: z.boolean(),
   /** The placement that would be chosen from the servers that are reachable now. */
   successor: placementSchema.exactOptional(),
@@ -85,7 +87,7 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
   const held = new Set(responders);
   const sealable = isSealQuorum(system, held);
   const wouldSettle = sealable ? [] : setsThatWouldSeal(system, held);
-  const { durability } = wish;
+  const durability = wish.kind === 'zookeeper' ? successor?.durability : wish.durability;
   const prepare =
     durability !== undefined && !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
   const problems = findProblems(state, sealable, wouldSettle);
@@ -104,8 +106,7 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
       logletId: last.logletId,
       index: last.index,
       start: last.start,
-      nodeset: last.nodeset,
-      durability: last.durability,
+      ...toPlacement(last),
       responders,
       sealable,
       wouldSettle,
@@ -135,14 +136,14 @@ export function reconfigureText(plan: ReconfigurePlan): string {
   const { last, successor } = plan;
   return listOf(
     titleOf(plan, `reconfigure log ${plan.logId}, version ${plan.version}`),
-    `Now: segment ${last.index} from ${last.start} on, loglet ${last.logletId}, on ${nodesetText(last.nodeset, last.durability)}; answering: ${names(last.responders)}`,
-    successor !== undefined && `Then: on ${nodesetText(successor.nodeset, successor.durability)}`,
+    `Now: segment ${last.index} from ${last.start} on, loglet ${last.logletId}, on ${placementText(last)}; answering: ${names(last.responders)}`,
+    successor !== undefined && `Then: on ${placementText(successor)}`,
     ...endingText(plan),
   ).join('\n');
 }
 
 export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): string {
-  const where = nodesetText(result.nodeset, result.durability);
+  const where = placementText(result);
   const first = `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. Appends continue from ${result.start} in loglet ${result.logletId} on ${where}.`;
   return result.asWished
     ? first
@@ -157,7 +158,7 @@ function inOrder(nodeset: readonly NodesetMember[]): NodesetMember[] {
 /** One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line. */
 export function reconfigureSummary({ decision, successor, last, problems }: ReconfigurePlan): string {
   if (decision === 'apply' && successor !== undefined)
-    return `a new last loglet on ${nodesetText(inOrder(successor.nodeset), successor.durability)}.`;
+    return `a new last loglet on ${placementText({ ...successor, nodeset: inOrder(successor.nodeset) })}.`;
   return last.sealable
     ? `NOT CHANGED. ${problems.join(' ')}`
     : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;

@@ -5,7 +5,7 @@ import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
 import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { assertNotAlive } from '../../engines/native/liveness.ts';
-import { agreed, askAll, describeReplies } from '../../log/client/askAll.ts';
+import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { givenValues } from '../../plans/consent.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';

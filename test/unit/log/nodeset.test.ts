@@ -8,7 +8,7 @@ import {
   type SuccessorRule,
 } from '../../../src/core/durability.ts';
 import { incarnation, logId, serverId, storeId } from '../../../src/core/ids.ts';
-import { type Candidate, chooseNodeset, rotationOffset } from '../../../src/log/client/nodeset.ts';
+import { type Candidate, chooseNodeset, rotationOffset } from '../../../src/log/loglets/nodeset.ts';
 
 function candidates(count: number, zones: number): Candidate[] {
   return Array.from({ length: count }, (_, index) => ({

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { type Chain, identityOf, lastSegment } from '../../../src/core/chain.ts';
 import { encodeRegister } from '../../../src/core/codec/chain.ts';
 import { changeChain } from '../../../src/engines/native/currentRegister.ts';
-import { openLoglet } from '../../../src/log/client/loglets/loglets.ts';
+import { storesOf } from '../../../src/log/loglets/kinds.ts';
 import type { MetaStore } from '../../../src/log/MetaStore.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -27,7 +27,7 @@ async function setUp() {
     return { ...operationsOf(cluster.metaStore), description };
   };
   const isSealed = async (): Promise<boolean> => {
-    const { copies } = await openLoglet(lastSegment(chain), cluster.servers).states();
+    const { copies } = await storesOf(lastSegment(chain), cluster.servers).states();
     return copies.some(({ state }) => state.sealed);
   };
   return { cluster, chain, filledTo, isSealed };

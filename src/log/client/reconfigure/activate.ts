@@ -1,17 +1,17 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
 import { type CloseRecord, toCloseRecord } from '../../../core/logletState.ts';
-import { describeReplies } from '../askAll.ts';
+import { describeReplies } from '../../askAll.ts';
+import { storesOf } from '../../loglets/kinds.ts';
+import type { Copy } from '../../loglets/stores.ts';
 import type { LogContext } from '../context.ts';
 import { isKnownActive, showsActive } from '../finality.ts';
-import type { Copy } from '../loglets/loglet.ts';
-import { openLoglet } from '../loglets/loglets.ts';
 import { snapshotInstalled } from './install.ts';
 
 /** The first half of step 5. Once a commit quorum has responded, every end before this loglet is final. */
 async function activate(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
-  const answers = await openLoglet(segment, ctx.logServers).activate(chain.generation, chain.version);
+  const answers = await storesOf(segment, ctx.logServers).activate(chain.generation, chain.version);
   if (!ctx.knownActive.has(segment.logletId) && !showsActive(segment, answers.copies))
     throw new DrError('E_UNREACHABLE', {
       message: `Loglet ${segment.logletId} of log ${ctx.logId} is installed, but could not be activated on a commit quorum: ${describeReplies(answers.replies)}. The log accepts no appends until it is activated; no entry was changed.`,
@@ -26,7 +26,7 @@ async function activate(ctx: LogContext, chain: Chain): Promise<void> {
  */
 export async function completeLast(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
-  const answers = await openLoglet(segment, ctx.logServers).states();
+  const answers = await storesOf(segment, ctx.logServers).states();
   if (!(await isKnownActive(ctx, segment, answers))) {
     await snapshotInstalled(ctx, chain, chain.snapshots.repositoryId);
     await activate(ctx, chain);
@@ -63,7 +63,7 @@ interface OpenEnd {
  */
 async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]): Promise<void> {
   for (const { segment, record } of [...ends].reverse()) {
-    const answers = await openLoglet(segment, ctx.logServers).close(chain.generation, record);
+    const answers = await storesOf(segment, ctx.logServers).close(chain.generation, record);
     // Ignore `notProvisioned`, because a new disk has no copy on which to record the end.
     const refused = answers.replies.filter(
       (reply) => reply.kind === 'no' && reply.refusal.code !== 'notProvisioned',
@@ -105,5 +105,5 @@ async function openEnds(ctx: LogContext, chain: Chain): Promise<OpenEnd[]> {
 }
 
 async function readCopies(ctx: LogContext, segment: Segment): Promise<readonly Copy[]> {
-  return (await openLoglet(segment, ctx.logServers).states()).copies;
+  return (await storesOf(segment, ctx.logServers).states()).copies;
 }

@@ -1,5 +1,5 @@
-import { type Chain, lastSegment } from '../../../core/chain.ts';
-import { type Descriptor, successorDescriptor } from '../../../core/descriptor.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
+import { type Descriptor, type LogletKind, successorDescriptor } from '../../../core/descriptor.ts';
 import type { Durability } from '../../../core/durability.ts';
 import { DrError } from '../../../core/errors.ts';
 import {
@@ -10,13 +10,20 @@ import {
 } from '../../../core/generation.ts';
 import { type ClusterId, logletId, type Position, type ServerId, type StoreId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
-import { agreed, askAll, describeReplies } from '../askAll.ts';
+import { agreed, askAll, describeReplies } from '../../askAll.ts';
+import { LOGLET_KINDS } from '../../loglets/kinds.ts';
+import { type Candidate, type NodesetChoice, rotationOffset, type Striping } from '../../loglets/nodeset.ts';
+import { provision } from '../../loglets/stores.ts';
 import type { LogContext } from '../context.ts';
-import { provision } from '../loglets/loglet.ts';
-import { type Candidate, chooseNodeset, type NodesetChoice, rotationOffset } from '../nodeset.ts';
 
 /** The caller's requirements for the successor. Omitted fields default to the client's policy. */
 export interface SuccessorRequest {
+  /** By default, the successor has the kind and the stripes of the last loglet, as far as the live servers allow. */
+  readonly kind?: LogletKind;
+  /** The number of stripes of a striped loglet. */
+  readonly stripes?: number;
+  /** Whether each stripe gets its own nodeset. */
+  readonly separateNodesets?: boolean;
   readonly durability?: Durability;
   readonly nodesetSize?: number;
   /** The exact nodeset to use. */
@@ -26,7 +33,7 @@ export interface SuccessorRequest {
   readonly retire?: readonly StoreId[];
 }
 
-type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
+type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }> & { readonly kind: LogletKind };
 
 /** Describes the state of a log whose reconfiguration stopped between the seal and the install. */
 export const SEALED = 'The log is sealed and accepts no appends until it is reconfigured; no entry is lost.';
@@ -43,7 +50,7 @@ export function chooseSuccessor(
 ): Chosen {
   const retired = new Set([...chain.retired, ...(request.retire ?? [])]);
   const excluded = new Set(request.exclude);
-  const choice = chooseNodeset({
+  const options = {
     candidates: live.candidates.filter((one) => !retired.has(one.storeId) && !excluded.has(one.serverId)),
     rules: chain.nextRules,
     durability: request.durability ?? ctx.policy.durability,
@@ -51,12 +58,41 @@ export function chooseSuccessor(
     size: request.nodesetSize ?? ctx.policy.nodesetSize,
     ...(request.servers && { servers: request.servers }),
     turn: rotationOffset(ctx.logId, lastSegment(chain).index + 1),
-  });
-  if (choice.choice === 'nodeset') return choice;
+  };
+  let problems: readonly string[] = [];
+  for (const { kind, ...layout } of layoutsFor(lastSegment(chain), request)) {
+    const choice = LOGLET_KINDS[kind].place({ ...options, ...layout });
+    if (choice.choice === 'nodeset') return { ...choice, kind };
+    problems = choice.problems;
+  }
   throw new DrError('E_NO_ADMISSIBLE_NODESET', {
-    message: `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${choice.problems.join(' ')}${inBrackets(live.complaints)} ${effect}`,
+    message: `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${problems.join(' ')}${inBrackets(live.complaints)} ${effect}`,
     context: { candidates: live.candidates.map((one) => one.serverId) },
   });
+}
+
+interface Layout {
+  readonly kind: LogletKind;
+  readonly striping?: Striping;
+}
+
+const DEFAULT_STRIPES = 2;
+
+/**
+ * Lists the layouts to try, in order. A requested kind is never replaced by another. Otherwise the log keeps its
+ * layout if it can, and falls back to one that needs fewer servers.
+ */
+function layoutsFor(last: Segment, request: SuccessorRequest): Layout[] {
+  const { kind, separateNodesets = false } = request;
+  const stripes = request.stripes ?? last.sequencer?.stripes?.length ?? DEFAULT_STRIPES;
+  const striped = (separate: boolean): Layout => ({ kind: 'striped', striping: { stripes, separate } });
+  if (kind !== undefined) return [kind === 'striped' ? striped(separateNodesets) : { kind }];
+  if (last.kind === 'striped')
+    return last.nodeset[0]?.stripe === undefined ? [striped(false)] : [striped(true), striped(false)];
+  const isForLogServers = request.durability !== undefined || request.nodesetSize !== undefined;
+  return last.kind === 'zookeeper' && !isForLogServers
+    ? [{ kind: 'zookeeper' }, { kind: 'native' }]
+    : [{ kind: 'native' }];
 }
 
 /**
@@ -98,7 +134,7 @@ function describe(
 ): Descriptor {
   return successorDescriptor(chain, start, {
     logletId: logletId(ctx.random.ulid()),
-    kind: 'native',
+    kind: chosen.kind,
     nodeset: chosen.nodeset,
     durability: chosen.durability,
     nextRules: ctx.policy.nextRules,

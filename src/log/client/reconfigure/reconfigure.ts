@@ -2,8 +2,8 @@ import { type Chain, lastSegment } from '../../../core/chain.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
+import { storesOf } from '../../loglets/kinds.ts';
 import type { LogContext } from '../context.ts';
-import { openLoglet } from '../loglets/loglets.ts';
 import { dropOrphan } from '../trim.ts';
 import { completeLast, completeOwn } from './activate.ts';
 import { install } from './install.ts';
@@ -55,7 +55,7 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
       return superseded(ctx, chain);
     const [live, last] = await Promise.all([
       prove(ctx, chain),
-      openLoglet(lastSegment(chain), ctx.logServers).states(),
+      storesOf(lastSegment(chain), ctx.logServers).states(),
     ]);
     const first = chooseSuccessor(ctx, chain, live, { request, effect: 'Nothing was changed.' });
     const isEndDecided = request.isEndDecided === true;

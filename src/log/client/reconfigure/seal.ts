@@ -4,12 +4,12 @@ import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
 import { assertRoom } from '../../../core/registerSize.ts';
 import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
-import { describeReplies } from '../askAll.ts';
+import { describeReplies } from '../../askAll.ts';
+import { openLoglet, storesOf } from '../../loglets/kinds.ts';
+import type { Copy, Responses } from '../../loglets/stores.ts';
 import { metaStoreFailed } from '../chainView.ts';
 import type { LogContext } from '../context.ts';
 import { isKnownActive } from '../finality.ts';
-import type { Copy, Responses } from '../loglets/loglet.ts';
-import { openLoglet } from '../loglets/loglets.ts';
 import { writeRequired } from './install.ts';
 import { type LiveServers, probeServers, stopIfLater } from './provision.ts';
 
@@ -31,8 +31,7 @@ export type Sealed =
 /** Step 1. Seals the last loglet on a seal quorum, infers T, and repairs every responder up to T. */
 export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   const segment = lastSegment(chain);
-  const loglet = openLoglet(segment, ctx.logServers);
-  const answers = await loglet.seal(chain.generation);
+  const answers = await openLoglet(segment, ctx.logServers).seal(chain.generation);
   // An accepted loss in the chain takes precedence, even if a close record names a successor that was lost with its
   // servers.
   if (segment.loss !== undefined)
@@ -44,7 +43,8 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
     throw unsealable(segment, describeReplies(answers.replies), inferred.wouldSettle);
   if (inferred.contradiction !== undefined)
     throw contradicted(segment, inferred.contradiction, 'The loglet is sealed; nothing else was changed.');
-  const whole = await loglet.repair(chain.generation, answers.copies, inferred.tail);
+  const stores = storesOf(segment, ctx.logServers);
+  const whole = await stores.repair(chain.generation, answers.copies, inferred.tail);
   const underReplicated = !containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), whole);
   if (underReplicated && inferred.tail > segment.start)
     ctx.reporter.warn(
@@ -62,7 +62,7 @@ async function acceptedEnd(
   accepted: { chain: Chain; segment: Segment; answers: Responses; end: Position },
 ): Promise<Sealed> {
   const { chain, segment, answers, end } = accepted;
-  const whole = await openLoglet(segment, ctx.logServers).repair(chain.generation, answers.copies, end);
+  const whole = await storesOf(segment, ctx.logServers).repair(chain.generation, answers.copies, end);
   return { sealed: 'yes', tail: end, committed: segment.start, whole, underReplicated: true };
 }
 

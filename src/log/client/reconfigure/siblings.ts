@@ -4,11 +4,11 @@ import { compareGenerations } from '../../../core/generation.ts';
 import type { LogletId, ServerId, StoreId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
+import { askAll } from '../../askAll.ts';
 import type { LogServer } from '../../LogServer.ts';
-import { askAll } from '../askAll.ts';
+import type { Copy } from '../../loglets/stores.ts';
 import type { LogContext } from '../context.ts';
 import { showsUnsealed } from '../finality.ts';
-import type { Copy } from '../loglets/loglet.ts';
 
 type Stores = Descriptor['stores'];
 

@@ -7,7 +7,7 @@ import { capital, logsText } from '../../../core/logNames.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { observe } from '../../../engines/native/observe.ts';
-import { askAll, describeReplies } from '../../../log/client/askAll.ts';
+import { askAll, describeReplies } from '../../../log/askAll.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';

@@ -17,9 +17,9 @@ import {
 } from '../../../engines/native/finish.ts';
 import { heldLines, type Written } from '../../../engines/native/heldEntries.ts';
 import { type ExtraEvidence, observe } from '../../../engines/native/observe.ts';
-import { describeReplies, type Reply } from '../../../log/client/askAll.ts';
-import { sealOn } from '../../../log/client/loglets/loglet.ts';
-import { openLoglet } from '../../../log/client/loglets/loglets.ts';
+import { describeReplies, type Reply } from '../../../log/askAll.ts';
+import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
+import { sealOn } from '../../../log/loglets/stores.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { Applying, WriteLines } from '../../../plans/flow.ts';
 import {
@@ -203,10 +203,10 @@ function isTrimOf({ generation, segments }: Chain, current: Chain): boolean {
 
 /** Completes a half-finished activation under the new version, without disturbing appends in progress. */
 async function activate({ cluster }: ApplyInput, chain: Chain): Promise<{ chain: Chain; writable: boolean }> {
-  const loglet = openLoglet(lastSegment(chain), cluster.logServers);
-  const { copies } = await loglet.states();
+  const stores = storesOf(lastSegment(chain), cluster.logServers);
+  const { copies } = await stores.states();
   if (copies.some((copy) => copy.state.activatedAt === undefined))
-    await loglet.activate(chain.generation, chain.version);
+    await stores.activate(chain.generation, chain.version);
   return { chain, writable: await isWritable(cluster, chain) };
 }
 
@@ -229,18 +229,18 @@ async function sealTip(
 ): Promise<{ tail: Position; sealedOn: ServerId[] }> {
   if (log.chain === undefined) throw new Error(`log ${log.logId} has no chain to seal`);
   const segment = lastSegment(log.chain);
-  const loglet = openLoglet(segment, cluster.logServers);
-  const { copies } = await loglet.seal(plan.generation);
+  const stores = storesOf(segment, cluster.logServers);
+  const { copies } = await openLoglet(segment, cluster.logServers).seal(plan.generation);
   const sealedOn = copies.map((copy) => copy.serverId);
   if (segment.loss !== undefined) {
-    await loglet.repair(plan.generation, copies, segment.loss.from);
+    await stores.repair(plan.generation, copies, segment.loss.from);
     return { tail: segment.loss.from, sealedOn };
   }
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const inferred = inferTail(segment, answers);
   if (inferred.kind === 'unsealable') throw noLongerSealable(log, sealedOn);
   if (inferred.contradiction !== undefined) throw lossProven(log, inferred.contradiction);
-  await loglet.repair(plan.generation, copies, inferred.tail);
+  await stores.repair(plan.generation, copies, inferred.tail);
   return { tail: inferred.tail, sealedOn };
 }
 

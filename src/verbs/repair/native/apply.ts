@@ -6,9 +6,9 @@ import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
-import { askAll, describeReplies } from '../../../log/client/askAll.ts';
-import { stopIfFenced } from '../../../log/client/loglets/loglet.ts';
-import { openLoglet } from '../../../log/client/loglets/loglets.ts';
+import { askAll, describeReplies } from '../../../log/askAll.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
+import { stopIfFenced } from '../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
@@ -159,7 +159,7 @@ async function closeCopies({ cluster, chain }: LogInput, segment: SegmentRepair)
   const { close } = segment;
   const inChain = segmentIn(chain, segment);
   if (close === undefined || inChain === undefined) return;
-  const { replies } = await openLoglet(inChain, cluster.logServers).close(chain.generation, close.record);
+  const { replies } = await storesOf(inChain, cluster.logServers).close(chain.generation, close.record);
   const refused = replies.filter((reply) => reply.kind !== 'yes' && close.servers.includes(reply.serverId));
   if (refused.length > 0)
     throw new PortError('unavailable', { subject: 'close', message: describeReplies(refused) });

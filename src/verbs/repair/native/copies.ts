@@ -8,10 +8,10 @@ import type { LogletState } from '../../../core/logletState.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { compareCopies } from '../../../engines/native/compareCopies.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
-import { askAll, describeReplies, REFUSED } from '../../../log/client/askAll.ts';
-import { askStates, stopIfFenced } from '../../../log/client/loglets/loglet.ts';
-import { readCopy } from '../../../log/client/loglets/readCopy.ts';
+import { askAll, describeReplies, REFUSED } from '../../../log/askAll.ts';
 import type { LogServer, Refusal } from '../../../log/LogServer.ts';
+import { readCopy } from '../../../log/loglets/readCopy.ts';
+import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { Delivery, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 

@@ -9,12 +9,12 @@ import { backupData } from '../../../engines/native/backupData.ts';
 import { type Cluster, logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { assertCurrent } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
-import { askAll } from '../../../log/client/askAll.ts';
+import { askAll } from '../../../log/askAll.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
-import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import type { LogServer, PausedLoglet } from '../../../log/LogServer.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type SegmentRef, segmentKey } from '../../../repository/data/format.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
@@ -267,7 +267,7 @@ async function observeAfter(cluster: Cluster, chains: readonly Chain[]): Promise
   });
   const idle = await Promise.all(
     successors.map(async (segment): Promise<[LogletId, Set<ServerId>]> => {
-      const { copies } = await openLoglet(segment, cluster.logServers).states();
+      const { copies } = await storesOf(segment, cluster.logServers).states();
       const sleeping = copies.filter(({ state }) => state.activatedAt === undefined);
       return [segment.logletId, new Set(sleeping.map(({ serverId }) => serverId))];
     }),

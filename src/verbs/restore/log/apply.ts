@@ -17,9 +17,9 @@ import { logContext, requireRegister } from '../../../engines/native/cluster.ts'
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import type { LogContext } from '../../../log/client/context.ts';
-import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
@@ -116,7 +116,7 @@ async function assertStillLost(
   const last = lastSegment(await requireRegister(cluster, plan.logId));
   if (last.logletId !== logletId || last.loss !== undefined) return;
   await assertNotAlive(cluster, last.nodeset);
-  const { copies } = await openLoglet(last, cluster.logServers).states();
+  const { copies } = await storesOf(last, cluster.logServers).states();
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   if (isSealable || copies.some(({ state }) => state.localTail > end))

@@ -9,8 +9,8 @@ import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { currentRegister } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
-import { openLoglet } from '../../../log/client/loglets/loglets.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
+import { storesOf } from '../../../log/loglets/kinds.ts';
 import type { SealState } from './plan.ts';
 
 interface SealRequest {
@@ -27,7 +27,7 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
   const metaStore = await provenWritable(cluster, request.logId);
   const found = await chainFor(cluster, request, metaStore.writable);
   const target = await findTarget(cluster, request, found.chain);
-  const { replies } = await openLoglet(target.segment, cluster.logServers).states();
+  const { replies } = await storesOf(target.segment, cluster.logServers).states();
   const members = replies.map((reply): SealState['members'][number] => {
     const id = reply.serverId;
     if (reply.kind === 'nothing') return { id, state: 'silent' };

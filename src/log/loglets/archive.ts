@@ -1,21 +1,11 @@
-import { type ArchiveRef, holds } from '../../../core/archive.ts';
-import type { Entry, Segment } from '../../../core/chain.ts';
-import { DrError, isPortError, type PortError } from '../../../core/errors.ts';
-import type { LogId, ServerId } from '../../../core/ids.ts';
-import type { LogArchive } from '../../../repository/data/LogArchive.ts';
-import type { LogServer } from '../../LogServer.ts';
-import { Loglet } from './loglet.ts';
+import { type ArchiveRef, holds } from '../../core/archive.ts';
+import type { Entry, Segment } from '../../core/chain.ts';
+import { DrError, isPortError, type PortError } from '../../core/errors.ts';
+import type { LogId } from '../../core/ids.ts';
+import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import { NativeLoglet } from './native.ts';
 import type { LogletRead, ReadRequest } from './readCopy.ts';
-
-type Servers = ReadonlyMap<ServerId, LogServer>;
-
-/** Opens the loglet of a segment. Only callers that read entries need to pass `source`. */
-export function openLoglet(segment: Segment, servers: Servers, source?: ArchiveSource): Loglet {
-  if (segment.kind === 'native') return new Loglet(segment, servers);
-  const { archive } = segment;
-  if (archive === undefined) throw new Error(`segment ${segment.index} has no archive`);
-  return new ArchiveLoglet({ ...segment, archive }, servers, source);
-}
+import type { Servers } from './stores.ts';
 
 /** The repository from which a reader gets the archived entries of one log. */
 export interface ArchiveSource {
@@ -28,20 +18,14 @@ export interface ArchiveSource {
  * manifest that the chain names are trusted. All other calls still go to the servers. If a server returns, its copy is
  * still valid, and serves the entries that the repository lacks.
  */
-class ArchiveLoglet extends Loglet {
+export class ArchiveLoglet extends NativeLoglet {
   readonly #place: ArchiveRef;
-  readonly #archived: Segment;
   readonly #source: ArchiveSource | undefined;
 
-  constructor(
-    segment: Segment & { readonly archive: ArchiveRef },
-    servers: Servers,
-    source: ArchiveSource | undefined,
-  ) {
-    const { archive, ...rest } = segment;
-    super({ ...rest, kind: 'native' }, servers);
-    this.#place = archive;
-    this.#archived = segment;
+  constructor(segment: Segment, servers: Servers, source?: ArchiveSource) {
+    super(segment, servers);
+    if (segment.archive === undefined) throw new Error(`segment ${segment.index} has no archive`);
+    this.#place = segment.archive;
     this.#source = source;
   }
 
@@ -53,23 +37,23 @@ class ArchiveLoglet extends Loglet {
       if (!isPortError(error)) throw error;
       const copy = await super.read(request);
       if (copy.read === 'entries') return copy;
-      throw unusable(this.#archived, request, error);
+      throw unusable(this.segment, request, error);
     }
   }
 
   /** Returns entries from a single object, because all of an object's entries are in memory anyway. */
   async #entries({ from, to }: ReadRequest): Promise<readonly Entry[]> {
     const { archive, logId } = this.#requireSource();
-    const manifest = await archive.manifestAt(logId, this.#archived, this.#place);
+    const manifest = await archive.manifestAt(logId, this.segment, this.#place);
     const object = manifest.objects.find((one) => one.from <= from && from < one.to);
     const span = this.#place.spans.find((one) => one.from <= from && from < one.to);
     if (object === undefined || span === undefined)
       throw new Error(`no object of the manifest holds ${from}`);
-    const reading = archive.readObject(logId, this.#archived.logletId, object);
+    const reading = archive.readObject(logId, this.segment.logletId, object);
     // A read that starts at an object's first entry is sequential, so prefetch the next object. If the prefetch fails,
     // the read that needs the object reports the error.
     const next = from === object.from && manifest.objects.find((one) => one.from === object.to);
-    if (next) archive.readObject(logId, this.#archived.logletId, next).catch(() => {});
+    if (next) archive.readObject(logId, this.segment.logletId, next).catch(() => {});
     const entries = await reading;
     const last = [object.to, span.to, to].reduce((a, b) => (b < a ? b : a));
     return entries.slice(Number(from - object.from), Number(last - object.from));

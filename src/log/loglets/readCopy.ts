@@ -1,8 +1,8 @@
-import type { Entry } from '../../../core/chain.ts';
-import { crc32c } from '../../../core/codec/common.ts';
-import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import type { Answer, LogServer } from '../../LogServer.ts';
+import type { Entry } from '../../core/chain.ts';
+import { crc32c } from '../../core/codec/common.ts';
+import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { askAll, type Reply } from '../askAll.ts';
+import type { Answer, LogServer } from '../LogServer.ts';
 
 export interface ReadRequest {
   readonly from: Position;

@@ -1,12 +1,12 @@
-import { endOfSegment, type Segment } from '../../../core/chain.ts';
-import { type Descriptor, descriptorDigest } from '../../../core/descriptor.ts';
-import { sameDurability } from '../../../core/durability.ts';
-import { DrError, PortError } from '../../../core/errors.ts';
-import { describeGeneration, type Generation } from '../../../core/generation.ts';
-import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import type { CloseRecord, LogletState } from '../../../core/logletState.ts';
-import type { Answer, AppendOutcome, LogServer, Refusal } from '../../LogServer.ts';
+import type { Segment } from '../../core/chain.ts';
+import { type Descriptor, descriptorDigest, knownKind } from '../../core/descriptor.ts';
+import { sameDurability } from '../../core/durability.ts';
+import { DrError, PortError } from '../../core/errors.ts';
+import { describeGeneration, type Generation } from '../../core/generation.ts';
+import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
+import type { CloseRecord, LogletState, LogTrim } from '../../core/logletState.ts';
 import { agreed, askAll, type Reply } from '../askAll.ts';
+import type { Answer, LogServer } from '../LogServer.ts';
 import { type LogletRead, type ReadRequest, readCopy, type Sources } from './readCopy.ts';
 
 /** One store's copy of a loglet. Its descriptor has been checked against the chain's segment. */
@@ -24,15 +24,16 @@ export interface Responses {
   readonly replies: readonly Reply<LogletState>[];
 }
 
-type Servers = ReadonlyMap<ServerId, LogServer>;
+export type Servers = ReadonlyMap<ServerId, LogServer>;
 
 /**
- * A loglet on LogServers. Every store of the nodeset holds a copy, and one sequencer assigns the positions.
+ * The stores of one loglet. Every kind of loglet keeps its descriptor, its seal and its marks on stores in the same
+ * way, so the calls in this class do not depend on the kind.
  *
  * Control calls carry the generation, and throw `E_STALE_GENERATION` if they meet the fence of a later recovery. Other
  * refusals and unreachable servers are reported in the result.
  */
-export class Loglet {
+export class LogletStores {
   readonly segment: Segment;
   readonly #servers: Servers;
   /** The member that served the last read. It is tried first, so that a reader keeps one server's cache warm. */
@@ -86,31 +87,26 @@ export class Loglet {
     return new Set([...whole.map((copy) => copy.serverId), ...agreed(replies)]);
   }
 
+  /** Records a trim point on every store that holds a copy. Each store then deletes the log's entries below it. */
+  async trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<readonly Reply<LogTrim>[]> {
+    const replies = await askAll(this.#servers, this.holders(), (server) =>
+      server.trim(generation, logId, trimPoint),
+    );
+    stopIfFenced(generation, replies);
+    return replies;
+  }
+
   async drop(generation: Generation): Promise<readonly Reply<null>[]> {
-    const replies = await askAll(this.#servers, this.#holders(), (server) =>
+    const replies = await askAll(this.#servers, this.holders(), (server) =>
       server.drop(generation, this.segment.logletId),
     );
     stopIfFenced(generation, replies);
     return replies;
   }
 
-  /** Throws `PortError` when the sequencer's server does not answer. */
-  async append(payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
-    const refusal = this.#ended();
-    if (refusal) return { outcome: 'rejected', refusal };
-    return this.#sequencer('append').append(this.segment.logletId, payloads);
-  }
-
-  /** Like `append`, it throws `PortError` if the sequencer's server does not respond. */
-  async acknowledgedTail(): Promise<Answer<{ readonly tail: Position }>> {
-    const refusal = this.#ended();
-    if (refusal) return { ok: false, refusal };
-    return this.#sequencer('acknowledgedTail').acknowledgedTail(this.segment.logletId);
-  }
-
   /** Reads at least one entry, starting at `from`, from any copy that has it. */
   async read(request: ReadRequest): Promise<LogletRead> {
-    const holders = this.#holders();
+    const holders = this.holders();
     const order =
       this.#preferred === undefined
         ? holders
@@ -145,31 +141,13 @@ export class Loglet {
   }
 
   /** Returns the members, followed by the servers with later copies. A server whose disk was replaced can be both. */
-  #holders(): ServerId[] {
+  holders(): ServerId[] {
     const { nodeset, copies = [] } = this.segment;
     return [...new Set([...nodeset, ...copies].map(({ serverId }) => serverId))];
   }
 
   #sources(serverIds: readonly ServerId[]): Sources {
     return { servers: this.#servers, serverIds, logletId: this.segment.logletId };
-  }
-
-  /**
-   * Refuses if the chain says that the segment has ended. After an accepted loss, a sequencer that was unreachable may
-   * have returned, and must not be used.
-   */
-  #ended(): Refusal | undefined {
-    const localTail = endOfSegment(this.segment);
-    return localTail === undefined ? undefined : { code: 'sealed', localTail };
-  }
-
-  #sequencer(subject: string): LogServer {
-    const serverId = this.segment.sequencer?.serverId;
-    const server = serverId && this.#servers.get(serverId);
-    if (server) return server;
-    // The sequencer is unknown if the segment was rebuilt and none of its stores survived.
-    const message = serverId === undefined ? 'its sequencer is unknown' : `${serverId} has no address`;
-    throw new PortError('unavailable', { subject, message });
   }
 
   async #control(
@@ -220,7 +198,7 @@ function describes(segment: Segment, { descriptor, descriptorDigest: claimed }: 
   return (
     descriptor.logletId === segment.logletId &&
     descriptor.index === segment.index &&
-    descriptor.kind === segment.kind &&
+    descriptor.kind === (knownKind(segment) ?? descriptor.kind) &&
     descriptor.start === segment.start &&
     sameDurability(descriptor.durability, segment.durability) &&
     sameNodeset(descriptor.nodeset, segment.nodeset) &&
@@ -236,7 +214,10 @@ function sameNodeset(a: Segment['nodeset'], b: Segment['nodeset']): boolean {
     a.every((one, index) => {
       const other = b[index];
       return (
-        one.serverId === other?.serverId && one.storeId === other.storeId && one.location === other.location
+        one.serverId === other?.serverId &&
+        one.storeId === other.storeId &&
+        one.location === other.location &&
+        one.stripe === other.stripe
       );
     })
   );

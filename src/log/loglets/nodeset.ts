@@ -1,9 +1,11 @@
 import { sha256 } from '../../core/canonical.ts';
 import { grouped } from '../../core/compare.ts';
+import type { Descriptor } from '../../core/descriptor.ts';
 import {
   type Durability,
   describeRule,
   durabilityProblems,
+  ensembleOf,
   isAdmissible,
   type Location,
   type NodesetMember,
@@ -21,9 +23,11 @@ export interface Candidate {
   readonly location: Location;
   readonly incarnation: Incarnation;
   readonly room?: Room;
+  /** Absent for a LogServer. */
+  readonly kind?: 'zookeeper';
 }
 
-interface NodesetOptions {
+export interface NodesetOptions {
   readonly candidates: readonly Candidate[];
   /** The successor rules of the predecessor. Absent for a log's first loglet. */
   readonly rules?: readonly SuccessorRule[];
@@ -41,6 +45,14 @@ interface NodesetOptions {
   readonly servers?: readonly ServerId[];
   /** The result of `rotationOffset`. It selects among equally suitable servers. */
   readonly turn: number;
+  /** Only for a striped loglet. */
+  readonly striping?: Striping;
+}
+
+export interface Striping {
+  readonly stripes: number;
+  /** Whether each stripe has its own nodeset. Otherwise all stripes share one. */
+  readonly separate: boolean;
 }
 
 /**
@@ -57,7 +69,7 @@ export type NodesetChoice =
       readonly choice: 'nodeset';
       readonly nodeset: readonly NodesetMember[];
       readonly durability: Durability;
-      readonly sequencer: { readonly serverId: ServerId; readonly incarnation: Incarnation };
+      readonly sequencer: Descriptor['sequencer'];
     }
   | { readonly choice: 'none'; readonly problems: readonly string[] };
 
@@ -78,7 +90,10 @@ function sizeOf(choice: NodesetChoice): number {
 }
 
 function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boolean): NodesetChoice {
-  const options = { ...all, candidates: all.candidates.filter(mayServe) };
+  const options = {
+    ...all,
+    candidates: all.candidates.filter((one) => one.kind === undefined && mayServe(one)),
+  };
   const problems: string[] = [];
   for (const attempt of listAttempts(options)) {
     const { durability } = attempt;
@@ -109,12 +124,20 @@ interface Attempt {
   readonly rule?: SuccessorRule;
 }
 
-function listAttempts({ rules, configuredRules = [], durability, firm }: NodesetOptions): Attempt[] {
+function listAttempts(options: NodesetOptions): Attempt[] {
+  const { rules, configuredRules = [], durability, firm, candidates } = options;
   if (rules === undefined) {
     const own = configuredRules.filter((rule) => sameDurability(rule.durability, durability));
     return own.length === 0 ? [{ durability }] : own.map((rule) => ({ durability, rule }));
   }
-  const allowed = rules.map((rule) => ({ durability: rule.durability, rule }));
+  // A rule for an ensemble cannot be met by LogServers, and listing that as a problem would only confuse.
+  const isForEnsemble = (rule: SuccessorRule) =>
+    rules.length > 1 &&
+    ensembleOf(rule) !== undefined &&
+    !candidates.some(({ serverId }) => serverId === ensembleOf(rule));
+  const allowed = rules
+    .filter((rule) => !isForEnsemble(rule))
+    .map((rule) => ({ durability: rule.durability, rule }));
   const wanted = allowed.filter((one) => sameDurability(one.durability, durability));
   return firm ? wanted : [...wanted, ...allowed.filter((one) => !wanted.includes(one))];
 }

@@ -1,0 +1,35 @@
+import { z } from 'zod';
+import type { Segment } from '../../core/chain.ts';
+import { durabilitySchema, type Frozen, logletKindSchema, nodesetSchema } from '../../core/codec/common.ts';
+import { names, nodesetText } from '../../plans/text.ts';
+
+/** Where a loglet keeps its entries, as plans and results show it. */
+export const placementSchema = z.strictObject({
+  /** Absent for a native loglet. */
+  logletKind: logletKindSchema.exactOptional(),
+  stripes: z.number().int().min(1).exactOptional(),
+  nodeset: nodesetSchema,
+  durability: durabilitySchema,
+});
+export type Placement = Frozen<z.infer<typeof placementSchema>>;
+
+export function toPlacement(
+  loglet: Pick<Segment, 'kind' | 'nodeset' | 'durability' | 'sequencer'>,
+): Placement {
+  const { kind, nodeset, durability } = loglet;
+  const stripes = loglet.sequencer?.stripes?.length;
+  return {
+    ...((kind === 'striped' || kind === 'zookeeper') && { logletKind: kind }),
+    ...(stripes !== undefined && { stripes }),
+    nodeset,
+    durability,
+  };
+}
+
+/** Formats a placement to follow the word "on", such as `s1,s2,s3 (majority), in 4 stripes`. */
+export function placementText({ logletKind, stripes, nodeset, durability }: Placement): string {
+  if (logletKind === 'zookeeper')
+    return `the ZooKeeper ensemble ${names(nodeset.map(({ serverId }) => serverId))}`;
+  const where = nodesetText(nodeset, durability);
+  return stripes === undefined ? where : `${where}, in ${stripes} ${stripes === 1 ? 'stripe' : 'stripes'}`;
+}
