@@ -187,7 +187,10 @@ function plain(text: string): string {
 const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<readonly string[]>>> = {
   logs,
   backups,
-  servers: async (app) => (await app.config()).logServers.map(({ id }) => id),
+  servers: async (app) => {
+    const { logServers, zookeeper } = await app.config();
+    return [...logServers, ...(zookeeper ? [zookeeper] : [])].map(({ id }) => id);
+  },
   runs: async (app) => (await app.runs(await app.anyConfig()).list()).map(({ runId }) => runId),
   'playbook-runs': async (app) =>
     (await app.playbookRuns(await app.anyConfig()).list()).map(({ runId }) => runId),

@@ -46,6 +46,8 @@ export interface ObservedServer {
   readonly serverId: ServerId;
   readonly location: Location;
   readonly configured: boolean;
+  /** Absent for a LogServer. */
+  readonly kind?: 'zookeeper';
   readonly answer: ServerAnswer;
 }
 

@@ -198,7 +198,7 @@ function asWanted(wanted: boolean, isSo: boolean, so: string, notSo: string): st
  * The zones (from `region/zone/rack`) whose servers are all unreachable, provided that some other zone is reachable.
  */
 function lostZones({ logServers }: Assessment): string[] {
-  const inService = logServers.filter((server) => server.state !== 'retired');
+  const inService = logServers.filter(({ state, kind }) => state !== 'retired' && kind === undefined);
   const zones = grouped(inService, ({ location }) => location.split('/').slice(0, 2).join('/'));
   const lost = [...zones].filter(([, servers]) => servers.every(({ state }) => state === 'unreachable'));
   return lost.length < zones.size ? lost.map(([zone]) => zone).sort() : [];

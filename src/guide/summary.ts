@@ -66,6 +66,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   REGISTER_FILLING: ["A log's chain is approaching the size limit of the MetaStore."],
   METASTORE_FILLING: ['The MetaStore is almost full.'],
   METASTORE_DEGRADED: ['Some members of the MetaStore are missing; it still works.'],
+  ENSEMBLE_DEGRADED: ['Some members of the ZooKeeper ensemble are missing; it still works.'],
   ARCHIVE_GAP: ['The record archive has a gap, so some moments cannot be restored.'],
   ARCHIVE_BEHIND: ['The record archive is behind the cluster.'],
   ARCHIVE_DAMAGED: ['The record archive is damaged.'],

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { storeId as newStoreId } from '../../src/core/ids.ts';
 import type { LogServer } from '../../src/log/LogServer.ts';
-import { controlContract, fenceContract } from './logServerControl.ts';
+import { controlContract, fenceContract, laterCopyContract } from './logServerControl.ts';
 import { dataContract } from './logServerData.ts';
 import { sequencerContract } from './logServerSequencer.ts';
 import {
@@ -14,8 +14,15 @@ import {
   value,
 } from './logServerWorld.ts';
 
-/** The contract tests of the LogServer port. Every driver runs them, including the in-memory one. */
-export function logServerContract(name: string, create: () => Promise<LogServerWorld>): void {
+/**
+ * The contract tests of the LogServer port. Every driver runs them, including the in-memory one. An ensemble takes no
+ * later copies, and runs no sequencer that writes to other stores.
+ */
+export function logServerContract(
+  name: string,
+  create: () => Promise<LogServerWorld>,
+  { isEnsemble = false } = {},
+): void {
   describe(`LogServer contract: ${name}`, () => {
     let made: LogServerWorld;
     beforeAll(async () => {
@@ -30,7 +37,10 @@ export function logServerContract(name: string, create: () => Promise<LogServerW
     };
     controlContract({ world, server });
     dataContract({ world, server });
-    sequencerContract({ world, server });
+    if (!isEnsemble) {
+      laterCopyContract({ world, server });
+      sequencerContract({ world, server });
+    }
     inventoryContract({ world, server });
     fenceContract({ world, server });
     retirement({ world, server });

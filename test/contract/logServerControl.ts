@@ -77,6 +77,27 @@ function provisioning({ world, server }: Given): void {
     expect(refusal(await server().provision(GENERATION, differing))).toBe('descriptorDiffers');
   });
 
+  test('activate and seal are idempotent, and activating a sealed loglet leaves it sealed', async () => {
+    const { logletId: id } = await describeThenProvision();
+    expect(value(only(await server().seal(GENERATION, [id])))).toMatchObject({ sealed: true });
+    const active = value(await server().activate(GENERATION, id, 7));
+    expect(active).toMatchObject({ sealed: true, activatedAt: 7 });
+    expect(value(await server().activate(GENERATION, id, 9))).toEqual(active);
+    expect(value(only(await server().seal(GENERATION, [id])))).toEqual(active);
+    const unknown = logletId(random.ulid());
+    expect(refusal(await server().activate(GENERATION, unknown, 1))).toBe('notProvisioned');
+    const many = await server().seal(GENERATION, [id, unknown]);
+    expect(many.map(({ answer }) => answer.ok)).toEqual([true, false]);
+  });
+
+  async function describeThenProvision() {
+    const descriptor = await describeLoglet(world().servers);
+    value(await server().provision(GENERATION, descriptor));
+    return descriptor;
+  }
+}
+
+export function laterCopyContract({ world }: Given): void {
   test('a copy can be added later only outside the nodeset, starts sealed and closed, and is filled by repair', async () => {
     const [own, ...others] = world().servers;
     const descriptor = await openLoglet(others);
@@ -144,25 +165,6 @@ function provisioning({ world, server }: Given): void {
       texts(entries(2n, 3n)),
     );
   });
-
-  test('activate and seal are idempotent, and activating a sealed loglet leaves it sealed', async () => {
-    const { logletId: id } = await describeThenProvision();
-    expect(value(only(await server().seal(GENERATION, [id])))).toMatchObject({ sealed: true });
-    const active = value(await server().activate(GENERATION, id, 7));
-    expect(active).toMatchObject({ sealed: true, activatedAt: 7 });
-    expect(value(await server().activate(GENERATION, id, 9))).toEqual(active);
-    expect(value(only(await server().seal(GENERATION, [id])))).toEqual(active);
-    const unknown = logletId(random.ulid());
-    expect(refusal(await server().activate(GENERATION, unknown, 1))).toBe('notProvisioned');
-    const many = await server().seal(GENERATION, [id, unknown]);
-    expect(many.map(({ answer }) => answer.ok)).toEqual([true, false]);
-  });
-
-  async function describeThenProvision() {
-    const descriptor = await describeLoglet(world().servers);
-    value(await server().provision(GENERATION, descriptor));
-    return descriptor;
-  }
 }
 
 function closing({ server }: Given): void {

@@ -1,5 +1,6 @@
 import type { Chain } from '../chain.ts';
 import type { MetaStoreHealth } from '../codec/chain.ts';
+import type { EnsembleMember } from '../ensemble.ts';
 import type { AccessFailure, Observation, ObservedServer } from '../evidence.ts';
 import { compareGenerations, type Generation, greatestGeneration } from '../generation.ts';
 import type { LogId, LogletId, ServerId, StoreId } from '../ids.ts';
@@ -21,6 +22,8 @@ export interface ClusterObservation {
   readonly repositoryUrl?: string;
   /** The configured number of servers for a new loglet. */
   readonly nodesetSize?: number;
+  /** The members of the ensemble for ZooKeeper loglets, if one is configured. */
+  readonly ensembleMembers?: readonly EnsembleMember[];
 }
 
 export interface MetaStoreStatus extends MetaStoreHealth {

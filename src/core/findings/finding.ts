@@ -218,6 +218,7 @@ const CODES = {
     many: ({ servers }) =>
       `${servers} do not answer. Do not wipe them, because they may have the only copies of some entries.`,
   },
+  ENSEMBLE_DEGRADED: { severity: 'warning' },
   SERVER_UNREACHABLE_FROM_HERE: {
     severity: 'warning',
     many: ({ servers }) =>

@@ -1,4 +1,5 @@
 import { type Durability, zoneOf } from '../durability.ts';
+import { ENSEMBLE_LOCATION } from '../ensemble.ts';
 import { type Copy, isRunningUnseen, type ObservedServer } from '../evidence.ts';
 import type { LogletId, ServerId } from '../ids.ts';
 import {
@@ -152,7 +153,8 @@ export function marginIn(
     return !isSealQuorum(system, new Set([...responders].filter((id) => !lost.has(id))));
   };
   const live = nodeset.filter((member) => responders.has(member.serverId));
-  const zones = [...new Set(live.map((member) => zoneOf(member.location)))];
+  const located = live.filter(({ location }) => location !== ENSEMBLE_LOCATION);
+  const zones = [...new Set(located.map((member) => zoneOf(member.location)))];
   return {
     sealable,
     ...(losses !== undefined && { losses }),

@@ -2,6 +2,7 @@ import { type Span, within, without } from '../archive.ts';
 import { type Chain, findSegment } from '../chain.ts';
 import { largest } from '../compare.ts';
 import { type Location, type NodesetMember, zoneOf } from '../durability.ts';
+import { isOnEnsemble } from '../ensemble.ts';
 import type { Copy } from '../evidence.ts';
 import type { Position, ServerId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
@@ -9,7 +10,7 @@ import { type CloseRecord, toCloseRecord } from '../logletState.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { liveCopies, liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
-import { givenTail, uncovered } from '../reconstruct/segments.ts';
+import { copiesOffEnsemble, givenTail, uncovered } from '../reconstruct/segments.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
 
 /**
@@ -70,7 +71,11 @@ export function planRedundancy(
     const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
     const retained = whole.filter(({ serverId }) => !replace.has(serverId));
     const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
-    const wanted = findVerdict(log, info.logletId)?.copiesWanted ?? 0;
+    const isLeavingEnsemble =
+      isOnEnsemble(info) && info.nodeset.some(({ serverId }) => replace.has(serverId));
+    const wanted = isLeavingEnsemble
+      ? copiesOffEnsemble(info)
+      : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
     const record = findCloseRecord(state, log, { ended, register });
     const lost = givenUp(live, { from, end, info });
     // Without a close record, a new store cannot be told where the segment ends.
@@ -191,6 +196,7 @@ function candidates(
   const holders = new Set(of.live.map(({ serverId }) => serverId));
   return [...servers.values()].flatMap(({ server: { serverId, location, answer, configured }, state }) => {
     if (state !== 'ok' || answer.kind !== 'answered' || !configured) return [];
+    if (answer.status.kind === 'zookeeper') return [];
     if (holders.has(serverId) || of.replace.has(serverId)) return [];
     const { storeId } = answer.status;
     const isMember = of.info.nodeset.some((member) => member.storeId === storeId);

@@ -339,5 +339,5 @@ function serversInService(
     const stores = [...(storesOf.get(serverId) ?? [])];
     return answer.kind === 'silent' && stores.length > 0 && stores.every((store) => retired.includes(store));
   };
-  return servers.filter((server) => !isOut(server)).length;
+  return servers.filter((server) => server.kind === undefined && !isOut(server)).length;
 }

@@ -1,6 +1,7 @@
 import { type Span, within, without } from '../archive.ts';
 import { ascending } from '../compare.ts';
 import type { Durability, NodesetMember } from '../durability.ts';
+import { isOnEnsemble, logServerRules } from '../ensemble.ts';
 import type { Copy, Interval, ObservedServer } from '../evidence.ts';
 import type { LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
@@ -77,7 +78,10 @@ export function judgeSegment(
         );
   const gaps = absent.flatMap((gap) => without(gap, below));
   const silent = silentMembers(info, context);
-  const copiesWanted = Math.min(info.nodeset.length, Math.max(1, context.inService));
+  const isOffEnsemble =
+    isOnEnsemble(info) && !copies.some(({ state }) => !state.later) && !isAwaited(info, silent);
+  const size = isOffEnsemble ? copiesOffEnsemble(info) : info.nodeset.length;
+  const copiesWanted = Math.min(size, Math.max(1, context.inService));
   const isArchived = archived.length > 0;
   const isLost = !isTrimmed && !isArchived && copies.length === 0 && !active;
   const { lost = [] } = info;
@@ -111,6 +115,18 @@ export function judgeSegment(
     ]),
     trimmed: absent.flatMap((gap) => within(gap, below)),
   };
+}
+
+function isAwaited({ nodeset }: LogletInfo, silent: readonly ServerId[]): boolean {
+  return nodeset.some(({ serverId }) => silent.includes(serverId));
+}
+
+/**
+ * The number of copies that replace an ensemble, which replicated the segment by itself. It is the smallest nodeset that
+ * the log allowed on LogServers.
+ */
+export function copiesOffEnsemble({ descriptor }: LogletInfo): number {
+  return Math.max(1, ...logServerRules(descriptor?.nextRules ?? []).map((rule) => rule.minNodesetSize));
 }
 
 /**

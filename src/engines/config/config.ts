@@ -26,6 +26,7 @@ export interface Config extends CommonConfig {
     readonly url: string;
     readonly location: Location;
   }[];
+  readonly zookeeper?: EnsembleConfig;
   readonly durability: Durability;
   readonly nodesetSize: number;
   /** The smallest nodeset, and the fewest zones, that a successor may have. */
@@ -45,6 +46,13 @@ export interface CredentialFiles {
   readonly caFile?: string;
   readonly certFile?: string;
   readonly keyFile?: string;
+}
+
+/** The ensemble for ZooKeeper loglets. It is one store of the cluster, but not a LogServer. */
+export interface EnsembleConfig extends Omit<CredentialFiles, 'tokenFile'> {
+  readonly id: ServerId;
+  /** It always has a path. */
+  readonly url: string;
 }
 
 export type MetaStoreConfig =

@@ -61,6 +61,7 @@ export function normalize(
     cluster: { name: cluster.name, id: clusterId(cluster.id) },
     metaStore: resolveMetaStore(input, overrides.metaStore, context, problems),
     logServers: logServers.map(({ id, url, location }) => ({ id: serverId(id), url: bare(url), location })),
+    ...resolveEnsemble(input, context),
     ...resolveRepository(input.repository, overrides.repository, context),
     durability: resolveDurability(overrides.durability ?? input.durability ?? 'all', problems),
     nodesetSize,
@@ -108,6 +109,16 @@ function pathsIn<Key extends string>(
 ): { readonly [K in Key]?: string } {
   const there = keys.flatMap((key) => (all[key] === undefined ? [] : [[key, resolve(all[key])]]));
   return Object.fromEntries(there);
+}
+
+function resolveEnsemble(
+  { zookeeper, cluster }: ClusterConfigInput,
+  context: Context,
+): Pick<Config, 'zookeeper'> {
+  if (zookeeper === undefined) return {};
+  const url = bare(zookeeper.url).replace(/^\w+:\/\/[^/]+$/, `$&/vlog-dr/${cluster.id}`);
+  const files = pathsIn(zookeeper, ['caFile', 'certFile', 'keyFile'], context.resolveFromFile);
+  return { zookeeper: { id: serverId(zookeeper.id ?? 'zk'), url, ...files } };
 }
 
 function bare(url: string): string {

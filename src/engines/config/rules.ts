@@ -8,6 +8,7 @@ import {
 import { storeId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
+import { findZooKeeperUrlProblem } from '../../log/zookeeper/address.ts';
 import { REPOSITORY_FORMS, repositoryScheme } from '../../repository/backends.ts';
 import { isOverheard, parseSocketPath } from '../../system/network.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
@@ -20,6 +21,7 @@ type Rule<C extends AnyConfig> = (config: C) => ConfigProblem[];
 const RULES: Readonly<Record<string, Rule<Config>>> = {
   serverIdsAreUnique: (config) => repeated(config, 'id'),
   serverUrlsAreUnique: (config) => repeated(config, 'url'),
+  ensembleIsValid: ensembleProblems,
   locationsAreComplete: (config) =>
     config.logServers.flatMap(({ location }, index) =>
       /^[^/\s]+(\/[^/\s]+){0,2}$/.test(location)
@@ -141,6 +143,29 @@ function repeated(config: Config, member: 'id' | 'url'): ConfigProblem[] {
     const path = `logServers[${index}].${member}`;
     return problem(path, `a value different from that of logServers[${before}]`, server[member]);
   });
+}
+
+function ensembleProblems({ zookeeper, logServers }: Config): ConfigProblem[] {
+  if (zookeeper === undefined) return [];
+  const { id, url, certFile, keyFile } = zookeeper;
+  const problems: ConfigProblem[] = [];
+  // The URL is not repeated, because an invalid one may contain a password.
+  const flaw = findZooKeeperUrlProblem(url);
+  if (flaw !== undefined)
+    problems.push({
+      path: 'zookeeper.url',
+      expected: 'zk://host:port,host:port/path',
+      received: `a URL that is invalid: it ${flaw}`,
+    });
+  if (logServers.some((server) => server.id === id))
+    problems.push(...problem('zookeeper.id', 'an id that no LogServer has', id));
+  if ((certFile === undefined) !== (keyFile === undefined))
+    problems.push({
+      path: 'zookeeper',
+      expected: 'both certFile and keyFile, or neither',
+      received: 'one of them',
+    });
+  return problems;
 }
 
 function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {

@@ -170,6 +170,18 @@ const repositorySchema = z.strictObject({
 });
 export type RepositoryConfigInput = Frozen<z.infer<typeof repositorySchema>>;
 
+const ensembleSchema = z.strictObject({
+  id: name.exactOptional().describe('The name by which commands refer to the ensemble. Default: `zk`.'),
+  url: z
+    .string()
+    .describe(
+      'Every member, and optionally a znode: `zk://host:2181,host:2181/path`, or `zks://…` for TLS. Default path: `/vlog-dr/<cluster id>`.',
+    ),
+  caFile: path.exactOptional().describe('The CA certificates with which to verify the members.'),
+  certFile: path.exactOptional().describe('The client certificate.'),
+  keyFile: path.exactOptional().describe('The private key of the client certificate.'),
+});
+
 export const clusterConfigSchema = z.strictObject({
   driver: z
     .literal('native')
@@ -202,6 +214,9 @@ export const clusterConfigSchema = z.strictObject({
     .min(1)
     .max(10_000)
     .describe('Every LogServer of the cluster. Proofs assume that this list is complete.'),
+  zookeeper: ensembleSchema
+    .exactOptional()
+    .describe('A ZooKeeper ensemble to which `reconfigure --kind zookeeper` can move logs.'),
   repository: repositorySchema.exactOptional().describe('The backup repository.'),
   durability: z
     .string()

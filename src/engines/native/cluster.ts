@@ -1,5 +1,6 @@
 import type { Chain } from '../../core/chain.ts';
 import type { Location } from '../../core/durability.ts';
+import type { EnsembleMember } from '../../core/ensemble.ts';
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
 import { askAll } from '../../log/askAll.ts';
@@ -13,11 +14,21 @@ import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
 
+/** The ensemble for ZooKeeper loglets. */
+export interface Ensemble {
+  readonly serverId: ServerId;
+  readonly url: string;
+  /** Asks each configured member whether it serves clients. */
+  members(): Promise<readonly EnsembleMember[]>;
+}
+
 /** A cluster as the operations see it. */
 export interface Cluster {
   readonly clusterId: ClusterId;
   readonly name: string;
+  /** Every store of the cluster: the LogServers, and the ensemble if there is one. */
   readonly logServers: ReadonlyMap<ServerId, LogServer>;
+  readonly ensemble?: Ensemble;
   readonly locations: ReadonlyMap<ServerId, Location>;
   readonly metaStore: MetaStore;
   readonly snapshots?: Snapshots;

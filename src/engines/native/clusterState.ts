@@ -20,9 +20,10 @@ import { observe } from './observe.ts';
  */
 export async function observeCluster(cluster: Cluster): Promise<ClusterObservation> {
   const reading = new TolerantReading(cluster.metaStore);
-  const [observation, health] = await Promise.all([
+  const [observation, health, ensembleMembers] = await Promise.all([
     observeSteadily(cluster, reading.metaStore).then((seen) => withSightings(cluster, seen)),
     checkHealth(cluster.metaStore),
+    cluster.ensemble?.members(),
   ]);
   const problem = reading.problem ?? health.problem;
   return {
@@ -34,6 +35,7 @@ export async function observeCluster(cluster: Cluster): Promise<ClusterObservati
       ...(reading.accessFailure && { accessFailure: reading.accessFailure }),
     },
     nodesetSize: cluster.policy.nodesetSize,
+    ...(ensembleMembers && { ensembleMembers }),
     unreadable: reading.unreadable,
     ...(cluster.snapshots && { repositoryUrl: cluster.snapshots.repository.url }),
   };

@@ -1,6 +1,8 @@
 import { join, resolve } from 'node:path';
 import type { SnapshotPolicy } from '../../core/chain.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
+import { ensembleRule } from '../../core/durability.ts';
+import { ENSEMBLE_LOCATION } from '../../core/ensemble.ts';
 import { causeOf, DrError, isPortError, type PortError, reasonOf } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
@@ -42,8 +44,8 @@ export async function connect(
   const credentials = credentialsNow(config.credentials, (failure) =>
     context.reporter.warn(causeOf(failure)),
   );
-  const [logServers, metaStore, found] = await Promise.all([
-    openLogServers(config, credentials),
+  const [{ logServers, locations, ensemble }, metaStore, found] = await Promise.all([
+    openStores(config, credentials, context),
     openMetaStore(config, credentials),
     openConfiguredRepository(config, false, context.reporter),
   ]);
@@ -63,7 +65,8 @@ export async function connect(
     clusterId,
     name: config.cluster.name,
     logServers,
-    locations: new Map(config.logServers.map(({ id, location }) => [id, location])),
+    locations,
+    ...(ensemble && { ensemble }),
     metaStore,
     ...(snapshots === undefined ? {} : { snapshots }),
     ...(repository && { archive: new LogArchive({ repository, clusterId }) }),
@@ -73,6 +76,7 @@ export async function connect(
       nodesetSize: config.nodesetSize,
       nextRules: [
         { durability: config.durability, minNodesetSize: config.minNodesetSize, minZones: config.minZones },
+        ...(ensemble ? [ensembleRule(ensemble.serverId)] : []),
       ],
       // This property is read when a loglet is created, so the warning appears only then. At other times, `assess` and
       // `doctor` report the problem.
@@ -98,6 +102,21 @@ export async function connect(
     await repository?.close();
   };
   return { connection: { engine: 'native', config, cluster, prompter, chainCache }, disconnect };
+}
+
+async function openStores(
+  config: Config,
+  credentials: () => Credentials,
+  context: Context,
+): Promise<Pick<Cluster, 'logServers' | 'locations' | 'ensemble'>> {
+  const logServers = await openLogServers(config, credentials);
+  const locations = new Map(config.logServers.map(({ id, location }) => [id, location]));
+  if (config.zookeeper === undefined) return { logServers, locations };
+  const { openEnsemble } = await import('./ensemble.ts');
+  const { ensemble, store } = openEnsemble(config.zookeeper, config, context);
+  logServers.set(ensemble.serverId, from('logServer', store));
+  locations.set(ensemble.serverId, ENSEMBLE_LOCATION);
+  return { logServers, locations, ensemble };
 }
 
 async function openLogServers(

@@ -135,11 +135,14 @@ function universe(
   }
   // Copies of one loglet share their descriptor.
   const seen = new Set<Descriptor>();
+  const ensembles = new Set(cluster.ensemble ? [cluster.ensemble.serverId] : []);
   for (const answer of [...all.values()]) {
-    if (answer.kind !== 'answered') continue;
-    for (const { descriptor } of answer.loglets) {
+    if (answer.kind === 'silent') continue;
+    if (answer.status.kind === 'zookeeper') ensembles.add(answer.status.serverId);
+    for (const { descriptor } of answer.kind === 'answered' ? answer.loglets : []) {
       if (seen.has(descriptor)) continue;
       seen.add(descriptor);
+      if (descriptor.kind === 'zookeeper') ensembles.add(descriptor.sequencer.serverId);
       for (const { nodeset } of [descriptor, ...descriptor.lineage])
         for (const member of nodeset) locations.set(member.serverId, member.location);
       for (const seen of descriptor.stores)
@@ -151,6 +154,7 @@ function universe(
     serverId,
     location: locations.get(serverId) ?? '',
     configured: cluster.logServers.has(serverId),
+    ...(ensembles.has(serverId) && { kind: 'zookeeper' as const }),
     answer: all.get(serverId) ?? {
       kind: 'silent',
       detail: 'it is not in the configuration, so it has no address',

@@ -17,7 +17,7 @@ import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from 
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';
 import type { SandboxState, SandboxStatus } from './results.ts';
 import { sandboxStatus, startMembers, stopSandbox, wipeMembers } from './verbs.ts';
-import { designEnsemble } from './zookeeper.ts';
+import { designEnsemble, ensembleUrl } from './zookeeper.ts';
 import { findZooKeeper } from './zookeeperServer.ts';
 
 /** The smallest etcd cluster that survives the loss of one member. */
@@ -229,6 +229,7 @@ function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
       ...localMembers(state),
     },
     logServers: state.logServers.map(({ id, port, location }) => ({ id, url: urlOf(port), location })),
+    ...(state.zookeeper && { zookeeper: { url: ensembleUrl(state.zookeeper.members) } }),
     ...(state.repository === undefined
       ? {}
       : { repository: { url: state.repository, mode: snapshots, ...s3 } }),

@@ -7,7 +7,12 @@ export function chooseEnsemble({ candidates, servers, rules }: NodesetOptions): 
     ({ kind, serverId }) => kind === 'zookeeper' && (servers?.every((id) => id === serverId) ?? true),
   );
   if (ensembles.length === 0)
-    return { choice: 'none', problems: ['No ZooKeeper ensemble is configured, reachable and admitted.'] };
+    return {
+      choice: 'none',
+      problems: [
+        'No ZooKeeper ensemble is configured, reachable and admitted; `vlog-dr doctor` shows which is the case.',
+      ],
+    };
   const choices = ensembles.map(({ serverId, storeId, location, incarnation }) => ({
     choice: 'nodeset' as const,
     nodeset: [{ serverId, storeId, location }],

@@ -43,13 +43,27 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
   METASTORE_FILLING: ', full or almost full',
 };
 
-function serversText({ logServers }: Assessment): string[] {
+function serversText({ logServers, findings }: Assessment): string[] {
+  const isDegraded = findings.some(({ code }) => code === 'ENSEMBLE_DEGRADED');
+  const ensembles = logServers.filter(({ kind }) => kind === 'zookeeper');
+  return [
+    ...statesText(
+      'LogServers',
+      logServers.filter(({ kind }) => kind === undefined),
+    ),
+    ...(isDegraded
+      ? [`ZooKeeper   WARN  degraded: ${names(ensembles.map(serverName))}`]
+      : statesText('ZooKeeper', ensembles)),
+  ];
+}
+
+function statesText(title: string, logServers: readonly AssessedServer[]): string[] {
   const states = [...new Set(logServers.map((server) => server.state))];
   return states.map((state, index) => {
     const ids = logServers.filter((server) => server.state === state).map(serverName);
     const word = state === 'ok' ? 'OK' : state === 'retired' ? 'INFO' : 'WARN';
     const shown = ids.length > 12 ? `${names(ids.slice(0, 12))} and ${ids.length - 12} more` : names(ids);
-    return `${index === 0 ? 'LogServers' : '          '}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
+    return `${(index === 0 ? title : '').padEnd(10)}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
   });
 }
 

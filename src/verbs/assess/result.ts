@@ -143,6 +143,8 @@ export const assessmentSchema = z.object({
       id: serverName,
       /** `foreign`: a server of another cluster answers. `waiting`: a Restate node that has not joined its cluster. */
       state: z.enum(['ok', 'unreachable', 'stale', 'foreign', 'unadmitted', 'retired', 'waiting']),
+      /** Absent for a LogServer. */
+      kind: z.literal('zookeeper').exactOptional(),
       location: z.string(),
       generation: generationSchema.nullable(),
       detail: z.string().exactOptional(),

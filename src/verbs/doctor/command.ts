@@ -1,6 +1,7 @@
 import type { Command, Endpoints } from '../../cli/app.ts';
 import { folded, momentText } from '../../cli/text.ts';
 import type { Location } from '../../core/durability.ts';
+import { describeDegraded } from '../../core/ensemble.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError, reasonOf } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
@@ -142,7 +143,8 @@ async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
 
 async function checkServer(request: DoctorRequest, server: LogServer): Promise<DoctorCheck> {
   const { cluster, software } = request;
-  const check = `LogServer ${server.serverId}`;
+  const ensemble = cluster.ensemble?.serverId === server.serverId ? cluster.ensemble : undefined;
+  const check = ensemble ? `ZooKeeper ${server.serverId} at ${ensemble.url}` : `LogServer ${server.serverId}`;
   const status = await attempt(() => server.status());
   if (isPortError(status)) return { check, state: 'failed', detail: status.message };
   const place = cluster.locations.get(server.serverId);
@@ -153,7 +155,13 @@ async function checkServer(request: DoctorRequest, server: LogServer): Promise<D
     outdated(software, status);
   if (problem !== undefined) return { check, ...problem };
   const generation = status.generation === undefined ? 'none' : describeGeneration(status.generation);
-  return { check, state: 'ok', detail: `generation ${generation}, ${status.software}` };
+  if (ensemble === undefined)
+    return { check, state: 'ok', detail: `generation ${generation}, ${status.software}` };
+  const members = await ensemble.members();
+  const degraded = describeDegraded(members);
+  if (degraded !== undefined) return { check, state: 'warning', detail: degraded };
+  const size = members.length === 1 ? '1 member' : `${members.length} members`;
+  return { check, state: 'ok', detail: `generation ${generation}, ${size}` };
 }
 
 type Problem = Pick<DoctorCheck, 'state' | 'detail'>;

@@ -39,11 +39,11 @@ export async function initFromRepository(app: Cli & Files & Endpoints, options: 
  */
 async function confirmAddresses(
   app: Cli & Files & Endpoints,
-  { logServers, metaStore }: Config,
+  { logServers, metaStore, zookeeper }: Config,
   { url, signed }: Repository,
 ): Promise<void> {
   const addresses = [
-    ...logServers.map((server) => `${server.id} ${server.url}`),
+    ...[...logServers, ...(zookeeper ? [zookeeper] : [])].map((server) => `${server.id} ${server.url}`),
     `MetaStore ${describeLocation(metaStore)}`,
   ];
   const unsigned = signed

@@ -5,7 +5,7 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isPortError } from '../../core/errors.ts';
 import { incarnation, type ServerId, storeId } from '../../core/ids.ts';
-import { byName } from '../../core/logNames.ts';
+import { byName, logsText } from '../../core/logNames.ts';
 import {
   byDomain,
   isLost,
@@ -186,7 +186,10 @@ function placeReport(input: PlaceInput): PlaceReport {
   const lost = new Set(universe.filter((server) => isLost(server, asked) === true).map(({ id }) => id));
   const isAsked = asked.length > 0;
   const fresh = newLoglet(policy, universe);
-  const placed = chains.map(({ chain, from }) => ({ chain, from, loglet: logletOf(chain, universe) }));
+  const onEnsemble = chains.filter(({ chain }) => lastSegment(chain).kind === 'zookeeper');
+  const placed = chains
+    .filter((known) => !onEnsemble.includes(known))
+    .map(({ chain, from }) => ({ chain, from, loglet: logletOf(chain, universe) }));
   const subjects: Subject[] = placed.map(({ chain, loglet }) => ({
     of: `log ${chain.logId}`,
     logId: chain.logId,
@@ -214,9 +217,15 @@ function placeReport(input: PlaceInput): PlaceReport {
       segmentsAtRisk: isAsked ? segmentsAtRisk(chain, lost) : [],
     })),
     notSurvived,
-    problems: [...input.problems, ...placeless(metaStore.members)],
+    problems: [...input.problems, ...placeless(metaStore.members), ...describeUnexamined(onEnsemble)],
     verdict: notSurvived.length === 0 ? 'ok' : 'attention',
   };
+}
+
+function describeUnexamined(onEnsemble: readonly KnownChain[]): string[] {
+  if (onEnsemble.length === 0) return [];
+  const logs = logsText(onEnsemble.map(({ chain }) => chain.logId));
+  return [`The placement of ${logs} was not checked, because ZooKeeper places its own replicas.`];
 }
 
 interface Subject {

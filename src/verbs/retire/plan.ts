@@ -10,7 +10,8 @@ import {
   serverIdSchema,
   storeIdSchema,
 } from '../../core/codec/common.ts';
-import { canHostSuccessor, describeRule } from '../../core/durability.ts';
+import { describeRule } from '../../core/durability.ts';
+import { canContinue, logServerRules } from '../../core/ensemble.ts';
 import type { Copy, Observation, ServerAnswer } from '../../core/evidence.ts';
 import { compareGenerations, describeGeneration } from '../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
@@ -247,10 +248,10 @@ function withoutPlace({ observation, server }: RetirePlanInput, logs: readonly L
   );
   const recorded = new Set(logs.filter((log) => log.recorded).map((log) => log.logId));
   return observation.registers
-    .filter(({ logId, chain }) => !recorded.has(logId) && !canHostSuccessor(chain.nextRules, left))
+    .filter(({ logId, chain }) => !recorded.has(logId) && !canContinue(chain, left))
     .map(
       ({ logId, chain }) =>
-        `Without ${server}, the next loglet of log ${logId} cannot be placed: it must be ${chain.nextRules.map(describeRule).join(', or ')}. First start the unreachable servers, or add another server.`,
+        `Without ${server}, the next loglet of log ${logId} cannot be placed: it must be ${logServerRules(chain.nextRules).map(describeRule).join(', or ')}. First start the unreachable servers, or add another server.`,
     );
 }
 

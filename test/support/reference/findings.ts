@@ -65,6 +65,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   LOGLET_ONE_LOSS_FROM_UNSEALABLE: 'Losing one more server could make the last loglet unsealable.',
   SERVER_UNREACHABLE:
     'A server does not respond. Do not wipe it, because it may hold the only copy of some entries.',
+  ENSEMBLE_DEGRADED:
+    'The ensemble for ZooKeeper loglets works, but some of its members do not serve clients.',
   SERVER_WAITING: 'Restate: a node is running but has not joined the cluster.',
   STORAGE_DATA_LOSS: 'Restate: a node reports that it has lost records.',
   REGISTERS_DIFFER: 'Restate: the copies of the metadata are inconsistent with each other.',

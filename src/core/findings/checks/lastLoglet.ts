@@ -1,6 +1,7 @@
 import { lastSegment } from '../../chain.ts';
 import { nextCommand } from '../../commandLine.ts';
-import { canHostSuccessor, describeRule } from '../../durability.ts';
+import { describeRule } from '../../durability.ts';
+import { canContinue, isOnEnsemble, logServerRules } from '../../ensemble.ts';
 import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
@@ -68,19 +69,19 @@ const successorImpossible: Check = (state) =>
   state.logs.flatMap((log) => {
     const { logId, register } = log;
     if (register === undefined || hasPlace(log, state)) return [];
-    const left = placesIn(state).map(({ serverId }) => serverId);
+    const left = placesIn(state).flatMap(({ serverId, kind }) => (kind === undefined ? serverId : []));
     return [
       {
         code: 'SUCCESSOR_IMPOSSIBLE',
         logId,
         logletId: lastSegment(register).logletId,
-        message: `Log ${logId} cannot be reconfigured: its next loglet must be ${register.nextRules.map(describeRule).join(', or ')}, but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
+        message: `Log ${logId} cannot be reconfigured: its next loglet must be ${logServerRules(register.nextRules).map(describeRule).join(', or ')}, but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
       },
     ];
   });
 
 function hasPlace({ register }: LogState, state: ClusterState): boolean {
-  return register === undefined || canHostSuccessor(register.nextRules, placesIn(state));
+  return register === undefined || canContinue(register, placesIn(state));
 }
 
 /**
@@ -97,9 +98,11 @@ function placesIn({ servers }: ClusterState): ObservedServer[] {
  * Reports a last loglet that one more loss would make unsealable. If members are missing, the finding is a warning. If
  * all are present, it is only informational, because the chosen policy provides no larger margin.
  */
-const logletOneLoss: Check = ({ logs }) =>
+const logletOneLoss: Check = ({ logs, ensembleMembers }) =>
   logs.flatMap(({ logId, last }) => {
     if (last?.runningMargin.losses !== 1) return [];
+    // An ensemble is one store, but only a standalone ZooKeeper server is one machine.
+    if (isOnEnsemble(last.info) && ensembleMembers?.length !== 1) return [];
     const { servers, zones } = last.runningMargin;
     const or = zones.length > 0 ? `, or of zone ${listed(zones)}` : '';
     const why =
@@ -123,13 +126,15 @@ const logletOneLoss: Check = ({ logs }) =>
  */
 const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   const usable = [...servers.values()].filter(
-    ({ state, server: { answer } }) =>
-      state === 'ok' && answer.kind === 'answered' && answer.status.room === undefined,
+    ({ state, server: { answer, kind } }) =>
+      state === 'ok' && kind === undefined && answer.kind === 'answered' && answer.status.room === undefined,
   ).length;
   return logs.flatMap(({ logId, register }): Finding[] => {
-    if (register === undefined) return [];
+    if (register === undefined || lastSegment(register).kind === 'zookeeper') return [];
     const { logletId, nodeset } = lastSegment(register);
-    const minimum = Math.min(...register.nextRules.map(({ minNodesetSize }) => minNodesetSize));
+    const minimum = Math.min(
+      ...logServerRules(register.nextRules).map(({ minNodesetSize }) => minNodesetSize),
+    );
     const isBelowMinimum = register.nextRules.length > 0 && nodeset.length < minimum;
     if (!isBelowMinimum && nodeset.length >= Math.min(nodesetSize, usable)) return [];
     const wanted = isBelowMinimum

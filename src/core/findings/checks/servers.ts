@@ -1,4 +1,5 @@
 import { nextCommand } from '../../commandLine.ts';
+import { describeDegraded } from '../../ensemble.ts';
 import { isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import { describeGeneration, type Generation } from '../../generation.ts';
 import type { ServerId } from '../../ids.ts';
@@ -28,7 +29,7 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
     const { answer, serverId } = server;
     if (state !== 'unadmitted' || answer.kind !== 'unadmitted') return [];
     const finding = { code: 'SERVER_UNADMITTED' as const, serverIds: [serverId] };
-    const empty = `${serverId} answers with a newly formatted store (${answer.status.storeId})`;
+    const empty = `${nameOf(server)} answers with a newly formatted store (${answer.status.storeId})`;
     const retired = storesRetired(observation);
     // A retired server cannot be admitted again and nothing waits for it, so this is only informational.
     if ([...storesNamed(observation, serverId)].some((store) => retired.has(store)))
@@ -43,7 +44,10 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
     return [
       {
         ...finding,
-        message: `${empty}. The store has none of the data from the old disk, and refuses all requests until it is admitted.`,
+        message:
+          server.kind === 'zookeeper'
+            ? `${empty}, because it is new, was wiped, or has another path in the configuration. It holds no entries, and no log can use it until it is admitted.`
+            : `${empty}. The store has none of the data from the old disk, and refuses all requests until it is admitted.`,
       },
     ];
   });
@@ -54,8 +58,24 @@ const serverUnreachable: Check = (state) =>
     .map(({ server }) => ({
       code: 'SERVER_UNREACHABLE',
       serverIds: [server.serverId],
-      message: `${server.serverId} does not answer${detail(server)}. ${holds(state, server.serverId)}`,
+      message: `${nameOf(server)} does not answer${detail(server)}. ${holds(state, server.serverId)}${server.kind === 'zookeeper' ? ENSEMBLE_ADVICE : ''}`,
     }));
+
+const ENSEMBLE_ADVICE = ' Start a majority of its members with their existing data directories.';
+
+function nameOf({ serverId, kind }: ObservedServer): string {
+  return kind === 'zookeeper' ? `The ZooKeeper ensemble ${serverId}` : serverId;
+}
+
+/** An ensemble replicates its data by itself, so only its members show how close it is to failing. */
+const ensembleDegraded: Check = ({ servers, ensembleMembers = [] }) => {
+  const degraded = describeDegraded(ensembleMembers);
+  return [...servers.values()].flatMap(({ server, state }) => {
+    if (degraded === undefined || server.kind !== 'zookeeper' || state !== 'ok') return [];
+    const message = `${nameOf(server)} is degraded: ${degraded}. Start or replace the failed members.`;
+    return [{ code: 'ENSEMBLE_DEGRADED' as const, serverIds: [server.serverId], message }];
+  });
+};
 
 function detail({ answer }: { answer: { kind: string; detail?: string } }): string {
   return answer.kind === 'silent' && answer.detail !== undefined ? ` (${answer.detail})` : '';
@@ -171,6 +191,7 @@ export const serverChecks: readonly Check[] = [
   serverStale,
   serverUnadmitted,
   serverUnreachable,
+  ensembleDegraded,
   recordsDamaged,
   diskFilling,
   wrongCluster,

@@ -1,6 +1,6 @@
 import { lastSegment } from '../../../core/chain.ts';
 import { commandOn, type NextCommand } from '../../../core/commandLine.ts';
-import { canHostSuccessor } from '../../../core/durability.ts';
+import { canContinue } from '../../../core/ensemble.ts';
 import { commandFor, verbFor } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
@@ -176,14 +176,14 @@ function canReconfigure(
   if (generation !== undefined && compareGenerations(generation, register.generation) > 0) return false;
   const { mode, repositoryId } = register.snapshots;
   if (mode === 'required' && repositoryId !== repository?.repositoryId) return false;
-  const places = [...servers.values()].flatMap(({ server: { serverId, location, answer } }) =>
+  const places = [...servers.values()].flatMap(({ server, server: { answer } }) =>
     answer.kind === 'answered' &&
     !answer.offline &&
     !answer.status.retired &&
     !(last.taking === 'nothing: disks full' && answer.status.room === 'none')
-      ? [{ serverId, location }]
+      ? [server]
       : [],
   );
   const hasEnd = last.margin.sealable || lastSegment(register).loss !== undefined;
-  return hasEnd && canHostSuccessor(register.nextRules, places);
+  return hasEnd && canContinue(register, places);
 }

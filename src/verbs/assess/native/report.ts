@@ -71,11 +71,12 @@ function decideVerdict(state: ClusterState, findings: readonly Finding[]): Asses
 }
 
 function reportServer({ server, state }: ServerView): Assessment['logServers'][number] {
-  const { answer, serverId, location } = server;
+  const { answer, serverId, location, kind } = server;
   const generation = answer.kind === 'silent' ? undefined : answer.status.generation;
   return {
     id: serverId,
     state,
+    ...(kind && { kind }),
     location,
     generation: generation ?? null,
     ...(answer.kind === 'silent' && { detail: answer.detail }),

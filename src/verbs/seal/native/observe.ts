@@ -1,6 +1,6 @@
 import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { toSegment } from '../../../core/descriptor.ts';
-import { canHostSuccessor } from '../../../core/durability.ts';
+import { canContinue } from '../../../core/ensemble.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { FIRST_GENERATION, greatestGeneration } from '../../../core/generation.ts';
@@ -37,8 +37,8 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
     return { id, state, localTail, knownCommitted, ...(tailAtSeal !== undefined && { tailAtSeal }) };
   });
   const { candidates } = await probeServers(cluster, found.chain.clusterId);
-  const canGoOn = canHostSuccessor(
-    found.chain.nextRules,
+  const canGoOn = canContinue(
+    found.chain,
     candidates.filter(({ storeId }) => !found.chain.retired.includes(storeId)),
   );
   return { ...found, ...target, metaStore, members, canGoOn };

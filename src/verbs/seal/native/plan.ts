@@ -13,6 +13,7 @@ import {
 } from '../../../core/codec/common.ts';
 import { smallest } from '../../../core/compare.ts';
 import { describeDurability, describeRule } from '../../../core/durability.ts';
+import { logServerRules } from '../../../core/ensemble.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
   isSealQuorum,
@@ -227,7 +228,7 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
       `Loglet ${segment.logletId} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. To resolve this, bring back any of these: ${anyOfText(analysis.wouldSettle)}.`,
     isBeyondQuorum(state, analysis) &&
       !state.canGoOn &&
-      `Accepting a loss would not help, because too few servers are reachable for the next loglet (${chain.nextRules.map(describeRule).join(', or ')}). Start more servers first.`,
+      `Accepting a loss would not help, because too few servers are reachable for the next loglet (${logServerRules(chain.nextRules).map(describeRule).join(', or ')}). Start more servers first.`,
     place === 'last' &&
       !metaStore.writable &&
       `The MetaStore does not accept writes${detail}. Once sealed, the log accepts no appends until the MetaStore is back and the log is reconfigured.`,

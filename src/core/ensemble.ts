@@ -1,0 +1,62 @@
+import type { Chain, Segment } from './chain.ts';
+import type { Descriptor } from './descriptor.ts';
+import { canHostSuccessor, ensembleOf, type Location, type SuccessorRule } from './durability.ts';
+import type { ServerId } from './ids.ts';
+
+/** The location of every ensemble. An ensemble spreads its own members over zones, so it belongs to none. */
+export const ENSEMBLE_LOCATION: Location = 'zookeeper';
+
+/** One server of a ZooKeeper ensemble. `problem` is absent if it serves clients. */
+export interface EnsembleMember {
+  readonly address: string;
+  readonly problem?: string;
+}
+
+/** How many more members may fail before the ensemble has no quorum. It is negative if the quorum is already lost. */
+export function spareMembers(members: readonly EnsembleMember[]): number {
+  const serving = members.filter(({ problem }) => problem === undefined).length;
+  return serving - (Math.floor(members.length / 2) + 1);
+}
+
+/** Describes the members that do not serve clients, and the margin that is left. Returns `undefined` if all serve. */
+export function describeDegraded(members: readonly EnsembleMember[]): string | undefined {
+  const failed = members.flatMap(({ address, problem }) =>
+    problem === undefined ? [] : `${address}: ${problem}`,
+  );
+  if (failed.length === 0) return undefined;
+  const spare = spareMembers(members);
+  const margin = spare > 0 ? `${spare + 1} more members fail` : 'one more member fails';
+  return `${members.length - failed.length} of ${members.length} members serve clients (${failed.join('; ')}), and it loses its quorum if ${margin}`;
+}
+
+/** Whether a loglet is known to be a ZooKeeper loglet. */
+export function isOnEnsemble(loglet: {
+  readonly descriptor?: Descriptor;
+  readonly segment?: Segment;
+}): boolean {
+  return (loglet.descriptor ?? loglet.segment)?.kind === 'zookeeper';
+}
+
+/** Returns the rules for a successor on LogServers. A log's only rule is always one of them. */
+export function logServerRules(rules: readonly SuccessorRule[]): readonly SuccessorRule[] {
+  const own = rules.filter((rule) => ensembleOf(rule) === undefined);
+  return own.length > 0 ? own : rules.slice(0, 1);
+}
+
+/**
+ * Whether an ordinary reconfiguration could continue the log on these stores. It never moves a log to an ensemble, so
+ * an ensemble counts only if the log is already on it. Proofs use `canHostSuccessor`, which counts every possibility.
+ */
+export function canContinue(
+  chain: Pick<Chain, 'segments' | 'nextRules'>,
+  stores: readonly {
+    readonly serverId: ServerId;
+    readonly location: Location;
+    readonly kind?: 'zookeeper';
+  }[],
+): boolean {
+  const logServers = stores.filter(({ kind }) => kind === undefined);
+  if (canHostSuccessor(chain.nextRules, logServers)) return true;
+  const allowed = new Set(chain.nextRules.map(ensembleOf));
+  return chain.segments.at(-1)?.kind === 'zookeeper' && stores.some(({ serverId }) => allowed.has(serverId));
+}

@@ -1,0 +1,42 @@
+import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../core/ensemble.ts';
+import type { LogServer } from '../../log/LogServer.ts';
+import { formatServer } from '../../log/zookeeper/address.ts';
+import { readServerStatus } from '../../log/zookeeper/serverStatus.ts';
+import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
+import { ZooKeeperStore } from '../../log/zookeeper/store/ZooKeeperStore.ts';
+import type { Clock, Random } from '../../system/ports.ts';
+import type { Config, EnsembleConfig } from '../config/config.ts';
+import { credentialsIn } from '../credentials.ts';
+import type { Ensemble } from './cluster.ts';
+
+/** Opens the ensemble for ZooKeeper loglets. Nothing is contacted until the first call. */
+export function openEnsemble(
+  { id: serverId, url, ...files }: EnsembleConfig,
+  { cluster, timeouts }: Pick<Config, 'cluster' | 'timeouts'>,
+  { clock, random, version }: { readonly clock: Clock; readonly random: Random; readonly version: string },
+): { readonly ensemble: Ensemble; readonly store: LogServer } {
+  const timeoutMs = timeouts.requestMs;
+  const certificates = credentialsIn(files);
+  const session = new ZooKeeperSession({ url, timeoutMs, tls: certificates });
+  const store = new ZooKeeperStore({
+    session,
+    serverId,
+    clusterId: cluster.id,
+    location: ENSEMBLE_LOCATION,
+    software: `vlog-dr ${version}`,
+    clock,
+    random,
+    timeoutMs,
+  });
+  const { servers, usesTls } = session.address;
+  const members = (): Promise<EnsembleMember[]> =>
+    Promise.all(
+      servers.map(async (server) => {
+        const status = await readServerStatus(server, { timeoutMs, tls: usesTls ? certificates : undefined });
+        const address = formatServer(server);
+        if (status.state === 'unreachable') return { address, problem: status.reason };
+        return status.state === 'noQuorum' ? { address, problem: 'not in the quorum' } : { address };
+      }),
+    );
+  return { ensemble: { serverId, url: session.url, members }, store };
+}
