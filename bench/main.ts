@@ -18,6 +18,7 @@ import { read } from './read.ts';
 import { rebuild } from './rebuild.ts';
 import { reconfigure } from './reconfigure.ts';
 import { restateArchive } from './restateArchive.ts';
+import { restateAssess } from './restateAssess.ts';
 import { restateRestore } from './restateRestore.ts';
 import { restorePoint } from './restorePoint.ts';
 import { rto } from './rto.ts';
@@ -51,6 +52,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   restateRestore,
   signing,
   restateArchive,
+  restateAssess,
 ];
 
 const { values, positionals } = parseArgs({

@@ -128,6 +128,8 @@ export interface SequencerStatus {
    * Absent if the log-server has not been sent a record. It then accepts records from the first sequencer that writes.
    */
   readonly sequencer?: NodeIncarnation;
+  /** The log-server's copy of the loglet, and the generation of its node. Absent if this version does not report them. */
+  readonly state?: { readonly generation: number; readonly copy: ScatteredCopy };
 }
 
 /** The contents of a dead node's data directory, read offline. */

@@ -1,3 +1,4 @@
+import { ascending } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { NodeIncarnation } from './evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from './loglets.ts';
@@ -242,11 +243,11 @@ class Walk {
 
   #lastExisting(): number {
     const { logId, answers, nodes, otherwise } = this.#evidence;
-    const indices = [...answers].flatMap(([logletId, given]) => {
-      const place = splitLogletId(logletId);
-      return place.logId === logId && assessLoglet(given, otherwise, nodes).exists ? [place.index] : [];
-    });
-    return Math.max(-1, ...indices);
+    const last = [...answers]
+      .filter(([logletId]) => splitLogletId(logletId).logId === logId)
+      .sort(([one], [other]) => ascending(one, other))
+      .findLast(([, given]) => assessLoglet(given, otherwise, nodes).exists);
+    return last === undefined ? -1 : splitLogletId(last[0]).index;
   }
 
   #assess(index: number): LogletStatus {

@@ -6,7 +6,6 @@ import type { NodeEvidence, OfflineMarker, PartitionAnswer, StoreKind } from '..
 import { identify, type ObservedNode } from '../../core/restate/nodeTable.ts';
 import { rebuildSet } from '../../core/restate/rebuildSet.ts';
 import { type SetEvidence, sameAddress } from '../../core/restate/setEvidence.ts';
-import type { FoundSet } from '../../core/restate/sets.ts';
 import { EPOCH_PREFIX, type Replication } from '../../core/restate/values.ts';
 import { judgeAppends } from '../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../log/MetaStore.ts';
@@ -19,7 +18,8 @@ import type { Clock } from '../../system/ports.ts';
 import type { EtcdRemains } from '../survivors.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from './Cluster.ts';
 import { observeLoss } from './measureLoss.ts';
-import { decodeSet, observeLoglets } from './observeLogs.ts';
+import { decodeSet, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
+import { observeLogletsRoutinely } from './routineLoglets.ts';
 
 /** A Restate cluster, and the means to control its nodes. */
 export interface RestateDeps {
@@ -41,6 +41,8 @@ export interface RestateExtra {
   readonly dataDirs: readonly string[];
   /** Set by routine checks, which must not log in to the nodes' machines or create helper pods. */
   readonly skipsRemoteDirectories?: boolean;
+  /** Set by routine checks, which ask the log-servers only for loglets that no query has reported. */
+  readonly limitsLogletRequests?: boolean;
   /** Set if the plan builds the registers of an inspection, which give up no records. */
   readonly isInspection?: boolean;
   readonly stated: {
@@ -118,10 +120,12 @@ export async function observeRestate(
   const backups = await observeBackups(deps, extra, identity?.fingerprint);
   const all = [...live, ...backups.found.map(({ name, set }) => decodeSet('backup', name, set))];
   const sets = all.map(({ set }) => set);
-  const stored = await observeLoglets(cluster, logServersIn(nodes), {
-    known: logletsIn(sets),
-    isWhole: extra.stated.lost !== undefined,
-  });
+  const stored = extra.limitsLogletRequests
+    ? await observeLogletsRoutinely(cluster, { nodes, sets, inMemory: sequencers ?? [] })
+    : await observeLoglets(cluster, logServersIn(nodes), {
+        known: logletsIn(sets),
+        isWhole: extra.stated.lost !== undefined,
+      });
   const defaultFeatures = sets.some((set) => set.nodes) ? undefined : await cluster.defaultFeatures();
   const found: SetEvidence = {
     configured,
@@ -375,17 +379,6 @@ async function namedBackup(backups: SetBackups, clusters: readonly bigint[], id:
     message: `Backup ${id} does not exist in ${backups.repository.url}. Nothing was changed.`,
     hint: 'Run `vlog-dr backups list` to see the available backups.',
   });
-}
-
-function logServersIn(nodes: readonly NodeEvidence[]): string[] {
-  return nodes.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' && answer.ident.roles.includes('log-server') ? [address] : [],
-  );
-}
-
-function logletsIn(sets: readonly FoundSet[]): bigint[] {
-  const segments = sets.flatMap(({ chains }) => [...(chains?.logs.values() ?? [])].flat());
-  return segments.flatMap((segment) => (segment.kind === 'replicated' ? [segment.logletId] : []));
 }
 
 /** The context of an operation that waits for the cluster. */

@@ -8,6 +8,7 @@ import { nextToAsk } from '../../core/restate/loglets.ts';
 import type { StoredLoglet } from '../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../core/restate/sets.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../core/restate/values.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import type { RestateCluster } from './Cluster.ts';
 import { decodeChains, decodeEpoch, decodeNodes, decodePartitionTable } from './format/decode.ts';
 
@@ -77,12 +78,28 @@ export function mergeNewest(sets: readonly RegisterSet[]): RegisterSet {
   return newest;
 }
 
+export function logServersIn(nodes: readonly NodeEvidence[]): string[] {
+  return nodes.flatMap(({ address, answer }) =>
+    answer.kind === 'answered' && answer.ident.roles.includes('log-server') ? [address] : [],
+  );
+}
+
+export function logletsIn(sets: readonly FoundSet[]): bigint[] {
+  const segments = sets.flatMap(({ chains }) => [...(chains?.logs.values() ?? [])].flat());
+  return segments.flatMap((segment) => (segment.kind === 'replicated' ? [segment.logletId] : []));
+}
+
+export type LogletReader = Pick<RestateCluster, 'copies' | 'digest'>;
+
+/** The limit for each log-server. Unlike the state of a loglet, a digest is read from disk. */
+const DIGESTS_AT_A_TIME = 8;
+
 /**
  * Reads every log-server's copy of every loglet that can be found, including loglets that no register names. A server
  * that stops answering midway counts as unreachable altogether, because a partial answer would look like empty loglets.
  */
 export async function observeLoglets(
-  cluster: RestateCluster,
+  cluster: LogletReader,
   addresses: readonly string[],
   {
     known,
@@ -108,25 +125,22 @@ export async function observeLoglets(
 /**
  * Lists the records above the known global tail. Which of them exist determines where a seal can have ended the loglet.
  */
-async function observeRecords(cluster: RestateCluster, stored: Map<string, StoredLoglet[]>): Promise<void> {
-  const all = [...stored.values()].flat();
-  const open = [...new Set(all.map(({ logletId }) => logletId))].flatMap((logletId) => {
-    const copies = all.filter((copy) => copy.logletId === logletId);
-    const from = copies.map((copy) => copy.knownGlobalTail).reduce(largest, 1n);
-    const to = copies.map((copy) => copy.localTail).reduce(largest, 1n) - 1n;
-    return to >= from ? [{ logletId, from, to }] : [];
-  });
-  for (const request of open) {
-    await forEachServer(stored, async (address, copies) => {
-      const ranges = await cluster.digest(address, request);
-      const records = ranges
+async function observeRecords(cluster: LogletReader, stored: Map<string, StoredLoglet[]>): Promise<void> {
+  const ranges = new Map<bigint, { readonly from: bigint; readonly to: bigint }>();
+  for (const { logletId, knownGlobalTail, localTail } of [...stored.values()].flat()) {
+    const { from, to } = ranges.get(logletId) ?? { from: 1n, to: 0n };
+    ranges.set(logletId, { from: largest(from, knownGlobalTail), to: largest(to, localTail - 1n) });
+  }
+  await forEachServer(stored, async (address, copies) => {
+    await TaskPool.each([...copies.entries()], DIGESTS_AT_A_TIME, async ([index, copy]) => {
+      const range = ranges.get(copy.logletId);
+      if (range === undefined || range.to < range.from) return;
+      const records = (await cluster.digest(address, { logletId: copy.logletId, ...range }))
         .filter(({ state }) => state !== 'missing')
         .map(({ from, to }) => ({ from, to: to + 1n }));
-      const index = copies.findIndex(({ logletId }) => logletId === request.logletId);
-      const copy = copies[index];
-      if (copy !== undefined) copies[index] = { ...copy, records };
+      copies[index] = { ...copy, records };
     });
-  }
+  });
 }
 
 /**
@@ -134,7 +148,7 @@ async function observeRecords(cluster: RestateCluster, stored: Map<string, Store
  * have no holes.
  */
 async function observeHeld(
-  cluster: RestateCluster,
+  cluster: LogletReader,
   stored: Map<string, StoredLoglet[]>,
   toList?: ReadonlySet<bigint>,
 ): Promise<void> {

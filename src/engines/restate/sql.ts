@@ -102,13 +102,27 @@ export async function readReplicas(query: Query): Promise<readonly ReplicaStatus
 
 export async function readSequencers(query: Query): Promise<readonly SequencerStatus[] | undefined> {
   const rows = await query('SELECT * FROM loglet_workers ORDER BY log_id, segment_index');
-  return rows?.flatMap((row) =>
-    nodeNumber(toText(row.plain_node_id)).map((nodeId) => ({
-      logletId: makeLogletId(Number(row.log_id), Number(row.segment_index)),
+  return rows?.flatMap((row) => {
+    const logletId = makeLogletId(Number(row.log_id), Number(row.segment_index));
+    const sequencer = parseIncarnation(toText(row.sequencer));
+    return nodeNumber(toText(row.plain_node_id)).map((nodeId) => ({
+      logletId,
       nodeId,
-      ...omitUndefined({ sequencer: parseIncarnation(toText(row.sequencer)) }),
-    })),
+      ...omitUndefined({ sequencer, state: toLogletState(logletId, row) }),
+    }));
+  });
+}
+
+/** These columns hold the same values as the reply to `GetLogletInfo`. */
+function toLogletState(logletId: bigint, row: Row): SequencerStatus['state'] {
+  const node = parseIncarnation(toText(row.gen_node_id));
+  const sealed = row.is_sealed;
+  const [localTail, knownGlobalTail, trimPoint] = [row.local_tail, row.known_global_tail, row.trim_point].map(
+    toLsn,
   );
+  if (node === undefined || typeof sealed !== 'boolean') return undefined;
+  if (localTail === undefined || knownGlobalTail === undefined || trimPoint === undefined) return undefined;
+  return { generation: node.generation, copy: { logletId, localTail, knownGlobalTail, sealed, trimPoint } };
 }
 
 const SETTINGS = [

@@ -102,6 +102,11 @@ export function standingCluster({
       health: async () => ({ health, members }),
     },
     observe: async () => IDS.map(evidenceOf),
+    identify: async (address: string) => {
+      const answer = IDS.map(evidenceOf).find((one) => one.address === address)?.answer;
+      if (answer?.kind !== 'answered') throw gone(address);
+      return answer.ident;
+    },
     signsOfLife: async () => signsOfLife,
     copies: async (address: string, ids: readonly bigint[]) =>
       ids.map((id) => {

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
+import { SameText } from '../../../core/codec/remembered.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import { isWithheld, released } from '../../../core/restate/atPoint.ts';
 import {
@@ -42,7 +43,15 @@ export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
   });
 }
 
+/** The store and the cache of every node usually hold the same bytes, and long chains are slow to decode. */
+const decodedChains = new SameText<Decoded<Chains>>({ texts: 1, longest: 16 * 1024 * 1024 });
+
 export function decodeChains(bytes: Uint8Array): Decoded<Chains> {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+  return decodedChains.take(text, () => parseChains(bytes));
+}
+
+function parseChains(bytes: Uint8Array): Decoded<Chains> {
   return decodeAs(chainsSchema, bytes, (raw) => {
     const provider = defaultProviderSchema.safeParse(raw.config?.default_provider);
     const logs = raw.logs

@@ -21,6 +21,7 @@ import { newestPoint } from '../newestPoint.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';
 import { assessArchive } from './archive.ts';
 import { assessBackup } from './backup.ts';
+import { awaitChange } from './changes.ts';
 import { assessCopies, type CopyInfo } from './copies.ts';
 import { runChecks } from './findings.ts';
 import { assessLog } from './logs.ts';
@@ -33,7 +34,6 @@ import { assessNodes } from './servers.ts';
 const PASSING_MS = 5_000;
 /** The overall time limit. With many logs, every observation may catch some log between two segments. */
 const PATIENCE_MS = 20_000;
-const POLL_MS = 250;
 
 /**
  * Assesses a Restate cluster read-only, even if most nodes are down. Nodes are reported by name, as operators know
@@ -44,7 +44,8 @@ export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<As
   const firstSeenAt = new Map<string, number>();
   let deadline: number | undefined;
   for (;;) {
-    const seen = await assessOnce(deps, clock);
+    const began = clock.now();
+    const { assessment: seen, observation } = await assessOnce(deps, clock);
     const now = clock.now();
     const passing = new Map(
       seen.findings.filter((one) => mayPass(one, seen)).map((one) => [findingKey(one, seen), one]),
@@ -56,9 +57,11 @@ export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<As
     }
     // The deadline starts after the first observation, which can itself exceed the limit if there are many logs.
     deadline ??= now + PATIENCE_MS;
-    const haveLasted = [...passing.keys()].every((key) => now - (firstSeenAt.get(key) ?? now) > PASSING_MS);
-    if (haveLasted || now > deadline) return seen;
-    await clock.sleep(POLL_MS);
+    const timers = [...passing.keys()].map((key) => (firstSeenAt.get(key) ?? now) + PASSING_MS);
+    const decidedAt = Math.min(deadline, Math.max(...timers));
+    if (now > decidedAt) return seen;
+    // The next observation takes time too, so it can start a little early and still end after the timers.
+    await awaitChange({ deps, clock }, observation, decidedAt - (now - began) / 2);
   }
 }
 
@@ -92,10 +95,13 @@ function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment)
   );
 }
 
-async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> {
+async function assessOnce(
+  deps: RestateDeps,
+  clock: Clock,
+): Promise<{ assessment: Assessment; observation: RestateObservation }> {
   const extra = { useRepository: false, backups: [], dataDirs: [], stated: { nodes: [] } };
   const [observation, snapshotRepository, settings] = await Promise.all([
-    observeRestate(deps, { ...extra, skipsRemoteDirectories: true }),
+    observeRestate(deps, { ...extra, skipsRemoteDirectories: true, limitsLogletRequests: true }),
     deps.cluster.snapshotRepository(),
     deps.cluster.settings(),
   ]);
@@ -151,7 +157,7 @@ async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> 
       before: chains === undefined ? 0 : copiesIn(mostCopies(chains)),
     },
   });
-  return {
+  const assessment: Assessment = {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
       name: deps.name,
@@ -168,6 +174,7 @@ async function assessOnce(deps: RestateDeps, clock: Clock): Promise<Assessment> 
     next: isFull(state.metaStore) ? null : chooseNext(findings),
     verdict: clusterVerdict(state.logServers, findings),
   };
+  return { assessment, observation };
 }
 
 /** Nodes keep learning new versions while the store is read, so a store that seems out of date is read once more. */
