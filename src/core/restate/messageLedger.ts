@@ -1,11 +1,6 @@
+import { sumBy } from '../compare.ts';
+import { type Mention, Mentions, NumberSet } from './mentions.ts';
 import type { RecordContent } from './records.ts';
-
-/** A record that mentions a sequence number. */
-interface Mention {
-  readonly lsn: bigint;
-  readonly createdAt: number;
-  readonly number: number;
-}
 
 /**
  * The bounds that a base guarantees for one log. If a record in any log is before that log's `settled`, then every
@@ -17,7 +12,7 @@ export interface LogFloor {
   readonly end: bigint;
 }
 
-/** What the records show about one partition's outbox. Each list ascends by LSN and by number. */
+/** What the records show about one partition's outbox. */
 interface Outbox {
   readonly floor: LogFloor;
   /** In every cut above the floors, the messages up to this number have been enqueued. */
@@ -25,11 +20,17 @@ interface Outbox {
   /** In every cut above the floors, the messages up to this number have been received. */
   receivedAtFloor: number;
   /** Records of the sender's own log that show that it had enqueued the messages up to a number. */
-  readonly enqueued: Mention[];
+  readonly enqueued: Mentions;
   /** Records with which the sender drops the messages up to a number from its outbox. */
-  readonly dropped: Mention[];
+  readonly dropped: Mentions;
   /** The messages in each receiver's log, without the repetitions that the receiver ignores. */
-  readonly received: Map<number, Mention[]>;
+  readonly received: Map<number, Mentions>;
+  /** The numbers of all those messages, including the ones whose mentions were discarded. */
+  readonly receivedNumbers: NumberSet;
+  /** How many mentions the ledger holds of this partition's own log. */
+  held: number;
+  /** The mentions before this LSN of the partition's own log were discarded, so no cut may end before it. */
+  heldFrom: number;
   /** The first record of the sender's log that could not be decoded, and so may be any of the above. */
   undecoded?: Mention;
 }
@@ -42,6 +43,8 @@ export interface ProvenCut {
 
 /** Added to an estimate, for the messages that the records do not show. */
 const MARGIN = 1_000;
+/** About 100 MB. The logs share this number equally. */
+const MAX_MENTIONS = 3_000_000;
 
 /**
  * Decides from the records alone, without any clock, whether a cut of the logs is consistent. Partitions affect each
@@ -53,39 +56,67 @@ const MARGIN = 1_000;
  *
  * A message that is enqueued but not received is harmless, because the restored sender sends it again. Feed the ledger
  * each log in order, up to the cut.
+ *
+ * To limit its memory, the ledger discards the oldest mentions of a long log. It still judges later cuts exactly, but
+ * no longer finds a proven cut among the discarded records.
  */
 export class MessageLedger {
   readonly #outboxes: ReadonlyMap<number, Outbox>;
+  readonly #mentionsPerLog: number;
 
-  constructor(floors: readonly LogFloor[]) {
-    this.#outboxes = new Map(
-      floors.map((floor) => [
-        floor.logId,
-        { floor, enqueuedAtFloor: -1, receivedAtFloor: -1, enqueued: [], dropped: [], received: new Map() },
-      ]),
-    );
+  constructor(floors: readonly LogFloor[], maxMentions = MAX_MENTIONS) {
+    this.#outboxes = new Map(floors.map((floor) => [floor.logId, createOutbox(floor)]));
+    this.#mentionsPerLog = maxMentions / floors.length;
+  }
+
+  /** The number of mentions in memory. */
+  get size(): number {
+    return sumBy([...this.#outboxes.values()], ({ held }) => held);
   }
 
   /** `content` is `undefined` for a record that cannot be decoded. */
-  add(logId: number, record: Omit<Mention, 'number'>, content: RecordContent | undefined): void {
+  add(
+    logId: number,
+    { lsn, createdAt }: { readonly lsn: bigint; readonly createdAt: number },
+    content: RecordContent | undefined,
+  ): void {
     const own = this.#outboxes.get(logId);
     if (own === undefined) return;
-    const isSettled = record.lsn < own.floor.settled;
-    if (content === undefined && !isSettled) own.undecoded ??= { ...record, number: 0 };
+    if (own.held > this.#mentionsPerLog) this.#discardOldest(own, Number(lsn));
+    const isSettled = lsn < own.floor.settled;
+    const toMention = (number: bigint): Mention => ({ lsn: Number(lsn), createdAt, number: Number(number) });
+    if (content === undefined && !isSettled) own.undecoded ??= toMention(0n);
     if (content?.sentUpTo !== undefined) {
-      const mention = { ...record, number: Number(content.sentUpTo) };
-      append(own.enqueued, mention);
+      const mention = toMention(content.sentUpTo);
+      if (own.enqueued.append(mention)) own.held += 1;
       if (isSettled) own.receivedAtFloor = Math.max(own.receivedAtFloor, mention.number);
-      else append(own.dropped, mention);
+      else if (own.dropped.append(mention)) own.held += 1;
     }
     const sender = content?.message && this.#outboxes.get(content.message.sender);
     if (content?.message === undefined || sender === undefined) return;
-    const mention = { ...record, number: Number(content.message.sequenceNumber) };
-    if (sender === own) append(own.enqueued, mention);
+    const mention = toMention(content.message.sequenceNumber);
+    if (sender === own && own.enqueued.append(mention)) own.held += 1;
     if (isSettled) sender.enqueuedAtFloor = Math.max(sender.enqueuedAtFloor, mention.number);
-    const inbox = sender.received.get(logId) ?? [];
+    const inbox = sender.received.get(logId) ?? new Mentions();
     sender.received.set(logId, inbox);
-    append(inbox, mention);
+    if (!inbox.append(mention)) return;
+    own.held += 1;
+    sender.receivedNumbers.add(mention.number);
+  }
+
+  /** Discards the mentions in the oldest quarter of the records that are held of a log. */
+  #discardOldest(own: Outbox, next: number): void {
+    const inboxes = [...this.#outboxes.values()].flatMap(
+      ({ received }) => received.get(own.floor.logId) ?? [],
+    );
+    const lists = [own.enqueued, own.dropped, ...inboxes];
+    const oldest = Math.min(
+      next,
+      ...lists.map((list) => list.findFirst(({ lsn }) => lsn >= own.heldFrom)?.lsn ?? next),
+    );
+    own.heldFrom = oldest + Math.ceil((next - oldest) / 4);
+    for (const list of lists) list.discardBefore(own.heldFrom);
+    own.held = sumBy(lists, ({ length }) => length);
   }
 
   /**
@@ -94,13 +125,15 @@ export class MessageLedger {
    */
   findProvenCut(wanted: ReadonlyMap<number, bigint>): ProvenCut | undefined {
     const ends = new Map(wanted);
-    const endOf = (logId: number): bigint => ends.get(logId) ?? 0n;
+    const endOf = (logId: number): number => Number(ends.get(logId) ?? 0n);
+    const isTooLow = ({ floor, heldFrom }: Outbox): boolean =>
+      endOf(floor.logId) < Math.max(Number(floor.end), heldFrom);
     const gaps = new Map([...this.#outboxes].map(([logId, outbox]) => [logId, findFirstGap(outbox)]));
     let leftOutFrom = Infinity;
     let hasChanged = true;
     const leaveOut = (logId: number, record: Mention | undefined): void => {
       if (record === undefined || record.lsn >= endOf(logId)) return;
-      ends.set(logId, record.lsn);
+      ends.set(logId, BigInt(record.lsn));
       leftOutFrom = Math.min(leftOutFrom, record.createdAt);
       hasChanged = true;
     };
@@ -111,15 +144,21 @@ export class MessageLedger {
         const enqueued = highestEnqueued(outbox, endOf(logId));
         let firstUnreceived = gaps.get(logId) ?? 0;
         for (const [receiver, inbox] of outbox.received) {
-          leaveOut(receiver, inbox[search(inbox, ({ number }) => number > enqueued)]);
-          const beyond = inbox[search(inbox, ({ lsn }) => lsn >= endOf(receiver))];
+          leaveOut(
+            receiver,
+            inbox.findFirst(({ number }) => number > enqueued),
+          );
+          const beyond = inbox.findFirst(({ lsn }) => lsn >= endOf(receiver));
           firstUnreceived = Math.min(firstUnreceived, beyond?.number ?? Infinity);
         }
-        leaveOut(logId, outbox.dropped[search(outbox.dropped, ({ number }) => number >= firstUnreceived)]);
-        if (endOf(logId) < outbox.floor.end) return undefined;
+        leaveOut(
+          logId,
+          outbox.dropped.findFirst(({ number }) => number >= firstUnreceived),
+        );
+        if (isTooLow(outbox)) return undefined;
       }
     }
-    if ([...this.#outboxes].some(([logId, { floor }]) => endOf(logId) < floor.end)) return undefined;
+    if ([...this.#outboxes.values()].some(isTooLow)) return undefined;
     return { ends, ...(leftOutFrom < Infinity && { leftOutFrom }) };
   }
 
@@ -131,9 +170,9 @@ export class MessageLedger {
     const outbox = this.#outboxes.get(logId);
     if (outbox === undefined) return 0n;
     const inboxes = [...outbox.received.values()];
-    const highest = Math.max(-1, ...inboxes.map((inbox) => inbox.at(-1)?.number ?? -1));
-    const lowest = Math.min(highest + 1, ...inboxes.map((inbox) => inbox[0]?.number ?? Infinity));
-    const known = highestEnqueued(outbox, end);
+    const highest = Math.max(-1, ...inboxes.map((inbox) => inbox.highest));
+    const lowest = Math.min(highest + 1, ...inboxes.map((inbox) => inbox.lowest));
+    const known = highestEnqueued(outbox, Number(end));
     // Without any evidence from the sender, the count is an estimate. Probes check it after the restore.
     const count = known < 0 && lowest > MARGIN ? highest - lowest + MARGIN : highest - known;
     const isBlind = [...this.#outboxes.values()].some(({ undecoded }) => undecoded !== undefined);
@@ -141,30 +180,25 @@ export class MessageLedger {
   }
 }
 
-function append(list: Mention[], mention: Mention): void {
-  if (mention.number > (list.at(-1)?.number ?? -1)) list.push(mention);
+function createOutbox(floor: LogFloor): Outbox {
+  return {
+    floor,
+    enqueuedAtFloor: -1,
+    receivedAtFloor: -1,
+    enqueued: new Mentions(),
+    dropped: new Mentions(),
+    received: new Map(),
+    receivedNumbers: new NumberSet(),
+    held: 0,
+    heldFrom: 0,
+  };
 }
 
-function highestEnqueued({ enqueued, enqueuedAtFloor }: Outbox, end: bigint): number {
-  const last = enqueued[search(enqueued, ({ lsn }) => lsn >= end) - 1];
-  return Math.max(enqueuedAtFloor, last?.number ?? -1);
+function highestEnqueued({ enqueued, enqueuedAtFloor }: Outbox, end: number): number {
+  return Math.max(enqueuedAtFloor, enqueued.findLastBefore(end)?.number ?? -1);
 }
 
 /** The lowest number that is not known to have been received by any partition. */
-function findFirstGap({ received, receivedAtFloor }: Outbox): number {
-  const numbers = Float64Array.from([...received.values()].flat(), ({ number }) => number).sort();
-  let next = receivedAtFloor + 1;
-  for (const number of numbers) if (number === next) next += 1;
-  return next;
-}
-
-/** Returns the index of the first item that matches, or the length. All items after a match must match too. */
-function search(list: readonly Mention[], matches: (mention: Mention) => boolean): number {
-  let [low, high] = [0, list.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (matches(list[middle] as Mention)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+function findFirstGap({ receivedNumbers, receivedAtFloor }: Outbox): number {
+  return receivedNumbers.findGap(receivedAtFloor + 1);
 }

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { MessageLedger } from '../../../../src/core/restate/messageLedger.ts';
+import type { RecordContent } from '../../../../src/core/restate/records.ts';
+import { SeededRandom } from '../../../support/seededRandom.ts';
 
 /** A record is `from SENDER NUMBER`, `drop NUMBER`, `other` or `undecodable`. Each log starts at LSN 1. */
 function cut(...logs: readonly (readonly string[])[]) {
@@ -50,4 +52,57 @@ test('there is no proven cut if it would end below what a snapshot may contain',
   const ledger = new MessageLedger([0, 1].map((logId) => ({ logId, settled: 1n, end: 2n })));
   ledger.add(0, { lsn: 1n, createdAt: 0 }, { invocations: [], message: { sender: 1, sequenceNumber: 0n } });
   expect(ledger.findProvenCut(new Map([0, 1].map((logId) => [logId, 2n])))).toBeUndefined();
+});
+
+/**
+ * Simulates three partitions that exchange messages, and feeds the ledger one whole log after another, as a restore
+ * does. All outboxes are drained once, `quietBefore` steps before the end.
+ */
+function feedTraffic(
+  seed: number,
+  { quietBefore, maxMentions }: { quietBefore: number; maxMentions: number },
+) {
+  const random = new SeededRandom(seed);
+  const logs = [0, 1, 2].map((logId) => ({ logId, sent: 0n, records: [] as RecordContent[] }));
+  for (let remaining = 1_500; remaining > 0; remaining -= 1) {
+    const [sender, receiver] = [logs[random.below(3)], logs[random.below(3)]];
+    if (sender === undefined) throw new Error('no such log');
+    receiver?.records.push({
+      invocations: [],
+      message: { sender: sender.logId, sequenceNumber: sender.sent },
+    });
+    sender.sent += 1n;
+    const dropping = remaining === quietBefore ? logs : random.below(4) === 0 ? [sender] : [];
+    for (const { records, sent } of dropping) records.push({ invocations: [], sentUpTo: sent - 1n });
+  }
+  const floors = logs.map(({ logId }) => ({ logId, settled: 1n, end: 1n }));
+  const ledger = new MessageLedger(floors, maxMentions);
+  for (const { logId, records } of logs)
+    for (const [index, content] of records.entries())
+      ledger.add(logId, { lsn: BigInt(index + 1), createdAt: index }, content);
+  const wanted = new Map(logs.map(({ logId, records }) => [logId, BigInt(records.length + 1)]));
+  const fillers = [...wanted].map(([logId, end]) => ledger.countFillers(logId, end));
+  return { size: ledger.size, proven: ledger.findProvenCut(wanted), fillers };
+}
+
+test('the ledger stays within its limit, and still finds a recent proven cut', () => {
+  for (let seed = 1; seed <= 5; seed += 1) {
+    const { size, ...whole } = feedTraffic(seed, { quietBefore: 20, maxMentions: Infinity });
+    const limited = feedTraffic(seed, { quietBefore: 20, maxMentions: 300 });
+    expect(whole.proven).toBeDefined();
+    expect(limited).toMatchObject(whole);
+    expect([size > 1_500, limited.size <= 310]).toEqual([true, true]);
+  }
+});
+
+test('discarding mentions can hide a proven cut, but never yields a different one', () => {
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= 30; seed += 1) {
+    const whole = feedTraffic(seed, { quietBefore: 400, maxMentions: Infinity });
+    const limited = feedTraffic(seed, { quietBefore: 400, maxMentions: 6 * seed });
+    expect([undefined, whole.proven]).toContainEqual(limited.proven);
+    expect(limited.fillers).toEqual(whole.fillers);
+    outcomes.add(limited.proven === undefined ? 'hidden' : 'found');
+  }
+  expect(outcomes).toEqual(new Set(['hidden', 'found']));
 });
