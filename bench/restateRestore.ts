@@ -1,118 +1,239 @@
 import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { request } from 'undici';
 import { parse, stringify } from 'yaml';
+import { restateClusterAt } from '../src/engines/restate/connect.ts';
 import type { SandboxState } from '../src/lab/sandbox/results.ts';
+import type { StepReport } from '../src/plans/runs/journal.ts';
 import { listed } from '../src/repository/Repository.ts';
 import { openS3Repository } from '../src/repository/s3.ts';
 import { TaskPool } from '../src/system/concurrency.ts';
 import { systemClock } from '../src/system/machine.ts';
-import { pollUntil } from '../src/system/retry.ts';
-import type { Benchmark } from './harness/benchmark.ts';
+import { pollUntil, retry } from '../src/system/retry.ts';
+import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { statisticsOf, timed } from './harness/measure.ts';
-import { vlogDr } from './harness/programs.ts';
+import { type Ran, vlogDr } from './harness/programs.ts';
 import { type S3Peer, s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL = 1.5;
 const MIB = 1024 * 1024;
+const ROUNDS = 3;
+const PARTITIONS = 4;
+/** Enough keys that every partition owns some of them. */
+const COUNTERS = Array.from({ length: 24 }, (_, index) => `counter/key-${index}`);
 
 /**
- * Measures `restore --to POINT` onto one empty Restate node, from the command's start to its end. The baseline downloads
- * the same objects and discards them, and restarts the restored node until it answers a call.
+ * Measures `restore --to POINT` onto one empty Restate node, from the start of the command until the application answers
+ * with its old state from every partition. The baseline downloads the same objects and discards them, and restarts the
+ * restored node until it gives the same answers.
  */
 export const restateRestore: Benchmark = {
   name: 'restate-restore',
   async run(setting) {
     if (setting.quick) return { lines: [] };
     if (s3Missing().length > 0) return { lines: [], missing: s3Missing() };
-    const s3 = await startS3(setting);
-    const dir = join(setting.dir, 'sandbox');
-    const file = join(dir, 'vlog-dr.yaml');
-    const sandbox = (...args: string[]) => vlogDr(['sandbox', ...args, '--dir', dir]);
-    const partitionSnapshots = {
-      url: `s3://${s3.bucket}/snapshots`,
-      endpoint: s3.endpoint,
-      region: s3.region,
-    };
-    setting.defer(keepSnapshotsIn(s3, partitionSnapshots.url));
-    await sandbox('up', '--driver', 'restate');
-    setting.defer(() => sandbox('down', '--delete'));
-    const repository = { ...partitionSnapshots, url: `s3://${s3.bucket}/dr` };
-    const config = { ...parse(await readFile(file, 'utf8')), repository, partitionSnapshots };
-    await writeFile(file, stringify(config));
-    const { restate, logServers } = JSON.parse(
-      await readFile(join(dir, 'sandbox.json'), 'utf8'),
-    ) as SandboxState;
-    const ingress = `http://127.0.0.1:${restate?.nodes[0]?.ingressPort}`;
-
+    const lab = await startLab(setting, await startS3(setting));
+    const sends = setting.sizeMib ?? 1024;
     setting.say('filling the partitions');
-    // A delayed invocation keeps its argument in the partition's state. Random bytes do not compress.
-    await TaskPool.each(Array.from({ length: setting.sizeMib ?? 1024 }), 2, async () => {
-      const body = JSON.stringify(randomBytes(MIB).toString('base64'));
-      if (!(await post(`${ingress}/teller/transfer/send?delay=1000h`, body)))
-        throw new Error('a send was refused');
-    });
-    await vlogDr(['restore-point', 'create', '--name', 'bench', '--config', file]);
-    await sandbox('wipe', ...logServers.map(({ id }) => id));
-    await writeFile(
-      file,
-      stringify({ ...config, addresses: [config.addresses[0]], nodes: [config.nodes[0]] }),
-    );
-
-    setting.say('restoring');
-    const restored = await vlogDr(['restore', '--to', 'bench', '--apply', '--yes', '--config', file]);
-    await sandbox('kill', 'n1');
-    const startMs = await timed(async () => {
-      await sandbox('start', 'n1');
-      const answers = () => post(`${ingress}/teller/version`).catch(() => false);
-      if (!(await pollUntil(systemClock, { forMs: 300_000, everyMs: 50 }, answers)))
-        throw new Error('n1 does not answer');
-    });
-    const bucket = await openS3Repository(repository.url, s3);
-    setting.defer(() => bucket.close());
-    const keys = await listed(bucket, 'restate-bases/', (key) => key);
-    let bytes = 0;
-    const downloadMs = await timed(() =>
-      TaskPool.each(keys, 4, async (key) => {
-        const length = (await bucket.get(key))?.length ?? 0;
-        bytes += length;
-      }),
-    );
-    const ratio = restored.ms / (downloadMs + startMs);
-    const peer = {
-      name: 'a download and a node’s start',
-      measured: await statisticsOf([downloadMs + startMs]),
+    await shrinkToOneNode(lab);
+    await fill(lab, sends);
+    setting.say('creating the restore point');
+    await createPoint(lab);
+    const rounds: Round[] = [];
+    for (let round = 1; round <= ROUNDS; round += 1) {
+      const measured = await measureRound(lab, sends);
+      setting.say(describeRound(measured));
+      rounds.push(measured);
+    }
+    const collect = (pick: (round: Round) => number) => statisticsOf(rounds.map(pick));
+    const baseline = await collect(({ downloadMs, startMs }) => downloadMs + startMs);
+    const compare = async (
+      what: string,
+      pick: (round: Round) => number,
+    ): Promise<Line & { ratio: number }> => {
+      const ours = await collect(pick);
+      const peer = { name: 'a download and a node’s start', measured: baseline };
+      const size = Math.round((rounds[0]?.bytes ?? 0) / MIB);
+      return { what: `${size} MiB, ${what}`, ours, peer, ratio: ours.median / baseline.median };
     };
-    const ours = await statisticsOf([restored.ms]);
-    const goal = { says: `≤ ${GOAL} ×`, met: ratio <= GOAL };
+    const answered = await compare('until the application answers', ({ answeredMs }) => answeredMs);
+    const residentMb = Math.max(...rounds.map(({ restore }) => restore.residentMb));
     return {
-      lines: [{ what: `${Math.round(bytes / MIB)} MiB onto one node`, ours, peer, ratio, goal }],
-      notes: [`The restore used at most ${Math.round(restored.residentMb)} MB of memory.`],
+      lines: [
+        { ...answered, goal: { says: `≤ ${GOAL} ×`, met: answered.ratio <= GOAL } },
+        await compare('until the command ends', ({ restore }) => restore.ms),
+      ],
+      notes: [`The restore used at most ${Math.round(residentMb)} MB of memory.`],
     };
   },
 };
 
-/** Nodes inherit these settings from the environment. Returns a function that removes them. */
-function keepSnapshotsIn({ endpoint, region }: S3Peer, url: string): () => Promise<void> {
-  const settings = {
-    DESTINATION: url,
-    AWS_REGION: region,
-    AWS_ENDPOINT_URL: endpoint,
-    AWS_ALLOW_HTTP: 'true',
-  };
-  const named = Object.entries(settings).map(
-    ([name, value]) => [`RESTATE_WORKER__SNAPSHOTS__${name}`, value] as const,
+interface Lab {
+  readonly s3: S3Peer;
+  readonly configFile: string;
+  readonly address: string;
+  readonly ingress: string;
+  readonly admin: string;
+  readonly sandbox: (...args: string[]) => Promise<Ran>;
+}
+
+async function startLab(setting: Setting, s3: S3Peer): Promise<Lab> {
+  const dir = join(setting.dir, 'sandbox');
+  const configFile = join(dir, 'vlog-dr.yaml');
+  const sandbox = (...args: string[]) => vlogDr(['sandbox', ...args, '--dir', dir]);
+  const { endpoint, region } = s3;
+  const partitionSnapshots = { url: `s3://${s3.bucket}/snapshots`, endpoint, region };
+  setting.defer(configureNodes(s3, partitionSnapshots.url));
+  await sandbox('up', '--driver', 'restate', '--logs', String(PARTITIONS), ...s3.flags);
+  setting.defer(() => sandbox('down', '--delete'));
+  await writeFile(
+    configFile,
+    stringify({ ...parse(await readFile(configFile, 'utf8')), partitionSnapshots }),
   );
-  for (const [name, value] of named) process.env[name] = value;
+  const { restate, logServers } = JSON.parse(
+    await readFile(join(dir, 'sandbox.json'), 'utf8'),
+  ) as SandboxState;
+  const { ingressPort, adminPort } = restate?.nodes[0] ?? {};
+  const [ingress, admin] = [`http://127.0.0.1:${ingressPort}`, `http://127.0.0.1:${adminPort}`];
+  return { s3, configFile, address: `http://127.0.0.1:${logServers[0]?.port}`, ingress, admin, sandbox };
+}
+
+/** A sandbox starts with three nodes, but one node fills faster. */
+async function shrinkToOneNode({ configFile, sandbox }: Lab): Promise<void> {
+  await vlogDr(['restore-point', 'create', '--name', 'empty', '--config', configFile]);
+  await sandbox('wipe', 'n1', 'n2', 'n3');
+  const config = parse(await readFile(configFile, 'utf8'));
+  await writeFile(
+    configFile,
+    stringify({ ...config, addresses: [config.addresses[0]], nodes: [config.nodes[0]] }),
+  );
+  await vlogDr(['restore', '--to', 'empty', '--apply', '--yes', '--config', configFile]);
+}
+
+/** A delayed invocation keeps its argument in the partition's state. Random bytes do not compress. */
+async function fill({ ingress }: Lab, sends: number): Promise<void> {
+  await TaskPool.each(COUNTERS, 4, (counter) => post(`${ingress}/${counter}/add`));
+  await TaskPool.each(Array.from({ length: sends }), 4, () =>
+    post(`${ingress}/teller/transfer/send?delay=1000h`, randomBytes(MIB)),
+  );
+}
+
+/** Takes snapshots first. The point would otherwise reuse the empty ones, and hold the data as records. */
+async function createPoint({ address, configFile }: Lab): Promise<void> {
+  const cluster = restateClusterAt(address, 120_000);
+  try {
+    for (let id = 0; id < PARTITIONS; id += 1)
+      await retry(systemClock, POLLING, () => cluster.snapshotPartition(id));
+  } finally {
+    await cluster.close();
+  }
+  await vlogDr(['restore-point', 'create', '--name', 'bench', '--config', configFile]);
+}
+
+interface Round {
+  readonly restore: Ran;
+  readonly answeredMs: number;
+  readonly downloadMs: number;
+  readonly startMs: number;
+  readonly bytes: number;
+}
+
+async function measureRound(lab: Lab, sends: number): Promise<Round> {
+  const { sandbox, configFile, s3 } = lab;
+  await sandbox('wipe', 'n1');
+  await emptyDestination(s3);
+  const [restore, answeredMs] = await Promise.all([
+    vlogDr(['restore', '--to', 'bench', '--apply', '--yes', '--json', '--config', configFile]),
+    timed(() => awaitState(lab)),
+  ]);
+  const query = "SELECT count(*) AS sends FROM sys_invocation_status WHERE status = 'scheduled'";
+  const { rows } = (await post(`${lab.admin}/query`, JSON.stringify({ query }))) as {
+    rows: { sends: number }[];
+  };
+  if (rows[0]?.sends !== sends) throw new Error(`${rows[0]?.sends} of ${sends} delayed sends were restored`);
+  await sandbox('kill', 'n1');
+  const download = await measureDownload(s3);
+  const startMs = await timed(() => Promise.all([sandbox('start', 'n1'), awaitState(lab)]));
+  return { restore, answeredMs, startMs, ...download };
+}
+
+/** Calls one counter at a time, so that the waiting costs the node almost nothing. */
+async function awaitState({ ingress }: Lab): Promise<void> {
+  for (const counter of COUNTERS) {
+    const read = () => post(`${ingress}/${counter}/get`, undefined, AbortSignal.timeout(500)).catch(() => {});
+    const count = await pollUntil(systemClock, POLLING, read, (answer) => answer !== undefined);
+    if (count !== 1) throw new Error(`${counter} is ${count} instead of 1`);
+  }
+}
+
+const POLLING = { forMs: 120_000, everyMs: 50 };
+
+async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | 'bytes'>> {
+  const bucket = await openS3Repository(`s3://${s3.bucket}`, s3);
+  const keys = await listed(bucket, 'dr/restate-bases/', (key) => (key.endsWith('.chunk') ? key : undefined));
+  await bucket.close();
+  let bytes = 0;
+  const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+    bytes += chunk.length;
+    done();
+  };
+  const downloadMs = await timed(() =>
+    TaskPool.each(keys, 4, async (Key) => {
+      const { Body } = await s3.client.send(new GetObjectCommand({ Bucket: s3.bucket, Key }));
+      await pipeline(Body as NodeJS.ReadableStream, new Writable({ write }));
+    }),
+  );
+  return { downloadMs, bytes };
+}
+
+/** Every round starts with nothing but the repository. */
+async function emptyDestination(s3: S3Peer): Promise<void> {
+  const destination = await openS3Repository(`s3://${s3.bucket}/snapshots`, s3);
+  await TaskPool.each(await listed(destination, '', (key) => key), 4, (key) => destination.delete(key));
+  await destination.close();
+}
+
+function describeRound({ restore, answeredMs, downloadMs, startMs }: Round): string {
+  const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+  const { steps } = JSON.parse(restore.stdout) as { steps: StepReport[] };
+  const slow = steps.flatMap(({ step, startedAt = 0, finishedAt = 0 }) =>
+    finishedAt - startedAt >= 100 ? [`${step} ${seconds(finishedAt - startedAt)}`] : [],
+  );
+  return `answered after ${seconds(answeredMs)}, ended after ${seconds(restore.ms)} (${slow.join(', ')}); download ${seconds(downloadMs)}, start ${seconds(startMs)}`;
+}
+
+/** Nodes inherit these settings from the environment. Returns a function that removes them. */
+function configureNodes({ endpoint, region }: S3Peer, destination: string): () => Promise<void> {
+  const settings = {
+    RESTATE_WORKER__SNAPSHOTS__DESTINATION: destination,
+    RESTATE_WORKER__SNAPSHOTS__AWS_REGION: region,
+    RESTATE_WORKER__SNAPSHOTS__AWS_ENDPOINT_URL: endpoint,
+    RESTATE_WORKER__SNAPSHOTS__AWS_ALLOW_HTTP: 'true',
+    // Restore points on a single node need this mode.
+    RESTATE_WORKER__DURABILITY_MODE: 'balanced',
+    // This is Restate's default. The sandbox's own limit is too small for this much data.
+    RESTATE_ROCKSDB_TOTAL_MEMORY_SIZE: '2 GiB',
+  };
+  Object.assign(process.env, settings);
   return async () => {
-    for (const [name] of named) delete process.env[name];
+    for (const name of Object.keys(settings)) delete process.env[name];
   };
 }
 
-async function post(url: string, body?: string): Promise<boolean> {
-  const sent = body === undefined ? {} : { body, headers: { 'content-type': 'application/json' } };
-  const response = await request(url, { method: 'POST', ...sent });
-  await response.body.dump();
-  return response.statusCode < 300;
+async function post(url: string, body?: string | Buffer, signal?: AbortSignal): Promise<unknown> {
+  const response = await request(url, {
+    method: 'POST',
+    headers: {
+      accept: 'application/json',
+      ...(body !== undefined && { 'content-type': 'application/json' }),
+    },
+    body: body ?? null,
+    signal,
+  });
+  if (response.statusCode < 300) return await response.body.json();
+  throw new Error(`${url} responded with ${response.statusCode}: ${await response.body.text()}`);
 }

@@ -1,11 +1,15 @@
 import { randomUUID } from 'node:crypto';
+import { createReadStream } from 'node:fs';
 import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { DrError, messageOf, PortError } from '../core/errors.ts';
+import { mapAhead } from '../system/concurrency.ts';
 import { createFile, fileFailure, isFileError, makeDirectory, replaceFile } from '../system/durableFile.ts';
 import {
   isRepositoryKey,
+  type ObjectPart,
   probeRepository,
   type Repository,
   type RepositoryGuarantees,
@@ -41,9 +45,26 @@ class FileRepository implements Repository {
     await this.#write(key, (path) => replaceFile(path, bytes));
   }
 
-  async get(key: string): Promise<Uint8Array | undefined> {
+  async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
+    await this.#write(key, (path) =>
+      replaceFile(
+        path,
+        mapAhead(parts, 2, (part) => part.read()),
+      ),
+    );
+  }
+
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.#read(key, (path) => readFile(path));
+  }
+
+  getRange(key: string, { from, length }: { from: number; length: number }): Promise<Uint8Array | undefined> {
+    return this.#read(key, (path) => buffer(createReadStream(path, { start: from, end: from + length - 1 })));
+  }
+
+  async #read(key: string, read: (path: string) => Promise<Uint8Array>): Promise<Uint8Array | undefined> {
     try {
-      return await readFile(this.#pathOf(key));
+      return await read(this.#pathOf(key));
     } catch (error) {
       if (!isFileError(error, 'ENOENT', 'ENOTDIR', 'EISDIR')) throw fileFailure(`get ${key}`, error);
       await this.#assertExists(`get ${key}`);

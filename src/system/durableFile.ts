@@ -94,7 +94,7 @@ async function isDirectory(path: string): Promise<boolean> {
 }
 
 /** The content of a file, whole or streamed. A large file need not fit in memory. */
-export type Content = Uint8Array | string | AsyncIterable<string>;
+export type Content = Uint8Array | string | AsyncIterable<string | Uint8Array>;
 
 /** Writes a new file and its bytes durably; its name becomes durable with its directory. */
 async function writeNewFile(path: string, bytes: Content): Promise<void> {

@@ -1,17 +1,17 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
-import { mkdir, open, readFile, stat, writeFile } from 'node:fs/promises';
+import { open, readFile, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { pathToFileURL } from 'node:url';
 import { PortError } from '../../core/errors.ts';
 import { openFileRepository } from '../../repository/file.ts';
-import { isRepositoryKey, type ObjectPart, type Repository } from '../../repository/Repository.ts';
+import { isRepositoryKey, type Repository } from '../../repository/Repository.ts';
 import { freePorts } from '../../system/network.ts';
-import { type Clock, withMethods } from '../../system/ports.ts';
+import type { Clock } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { RestateCluster } from './Cluster.ts';
 import { restateClusterAt } from './connect.ts';
@@ -43,7 +43,7 @@ const REQUEST_MS = 30_000;
 export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRestate> {
   const { dir, clock, defer } = launch;
   const program = await serverProgram();
-  const destination = await openDestination(join(dir, BUCKET));
+  const destination = await openFileRepository(pathToFileURL(join(dir, BUCKET)).href);
   const endpoint = await serveReadOnly(launch);
   const [port = 0, adminPort = 0] = await freePorts(2);
   const [configFile, outputFile] = [join(dir, 'restate.toml'), join(dir, 'output.txt')];
@@ -70,18 +70,6 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
   throw new PortError('unavailable', {
     subject: 'the temporary Restate node',
     message: `it did not start: ${said}`,
-  });
-}
-
-async function openDestination(root: string): Promise<Repository> {
-  async function* readAll(parts: readonly ObjectPart[]): AsyncIterable<Uint8Array> {
-    for (const part of parts) yield await part.read();
-  }
-  return withMethods<Repository>(await openFileRepository(pathToFileURL(root).href), {
-    putInParts: async (key, parts) => {
-      await mkdir(dirname(join(root, key)), { recursive: true });
-      await writeFile(join(root, key), readAll(parts));
-    },
   });
 }
 

@@ -14,11 +14,12 @@ import {
   writePartitions,
 } from '../../engines/restate/revive/registers.ts';
 import { publishSnapshots, stageSnapshots } from '../../engines/restate/revive/snapshots.ts';
+import type { ThrowAwayRestate } from '../../engines/restate/throwAway.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { patienceFor } from '../restore/repository/apply.ts';
-import { select } from '../restore/repository/command.ts';
+import { restoreReadingOnce } from '../restore/repository/command.ts';
 import { layOut, openSource, storeRecords } from '../restore/repository/load.ts';
-import { formatTime } from '../restore/repository/select.ts';
+import { formatTime, type Selected } from '../restore/repository/select.ts';
 
 /** The result of `backups test-restore` for Restate. */
 export const restateTestedSchema = z.object({
@@ -49,18 +50,27 @@ export async function testRestate(
 ): Promise<ExitCode> {
   const { clock, reporter } = app;
   const startedAt = clock.now();
-  const { selection } = await select(connection, wanted, false);
-  const { source, old: saved } = await openSource(setBackupDeps(connection).backups, selection.source);
-  const old = { ...saved, registers: new Map([...saved.registers].filter(([key]) => key !== SCHEMA)) };
   const { name } = connection.config.cluster;
-  const { address, cluster, destination } = await app.openThrowAwayRestate(name);
+  let node: ThrowAwayRestate | undefined;
+  const stage = async ({ selection }: Selected) => {
+    const { source, old: saved } = await openSource(setBackupDeps(connection).backups, selection.source);
+    node ??= await app.openThrowAwayRestate(name);
+    const staging = { source, destination: node.destination, runId: app.random.ulid() };
+    await stageSnapshots(staging, app);
+    return { ...node, selection, saved, staging };
+  };
+  const request = { wanted, nearestProven: false };
+  const { address, cluster, selection, saved, staging } = await restoreReadingOnce(
+    connection,
+    request,
+    stage,
+  );
+  const old = { ...saved, registers: new Map([...saved.registers].filter(([key]) => key !== SCHEMA)) };
   const plannedAt = Math.floor(startedAt / 1_000);
   const logs = selection.logs.map(({ fillers: _, ...log }) => log);
   const deps = { name, cluster, processControl: connection.processControl };
-  const loading = { deps, clock, reporter, source, old, plan: { logs, plannedAt } };
-  const staging = { source, destination, runId: app.random.ulid() };
+  const loading = { deps, clock, reporter, source: staging.source, old, plan: { logs, plannedAt } };
   const fingerprint = await provisionEmpty(loading, { address, old, plannedAt });
-  await stageSnapshots(staging, loading);
   await publishSnapshots(staging, { name, fingerprint });
   const members = await awaitMembers(loading, [address]);
   await storeRecords(loading, members);

@@ -5,6 +5,7 @@ import { listed } from '../../../src/repository/Repository.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
 import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes.ts';
+import { recordEffects } from '../../support/restate/production.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
 
 let sandbox: RestateSandbox | undefined;
@@ -50,6 +51,8 @@ describeWith('s3', 'without any copy of a volume', () => {
     await cli.must(3, 'restore-point', 'verify', 'p');
     await writeFile(`${root}/${chunk}`, intact);
     await cli.must(0, 'restore-point', 'verify', 'p');
+    const tested = await recordEffects(sandbox, () => cli.must(0, 'backups', 'test-restore', '--point', 'p'));
+    expect(tested).toEqual({ deploymentConnections: 0, changedSnapshotKeys: [] });
 
     const { stdout } = await cli.must(0, 'restore', '--to', 'p', '--apply', '--yes', '--json');
     expect(validated('restore', stdout)).toMatchObject({ verdict: 'proven', configUpdated: true });

@@ -14,6 +14,7 @@ import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.
 import { withProgress } from '../../../system/progress.ts';
 import { decodeRecord } from '../format/envelope.ts';
 import {
+  checkAllButSnapshots,
   checkChunks,
   type Damage,
   describeDamage,
@@ -37,7 +38,7 @@ export interface Cut {
   readonly fillers?: ReadonlyMap<number, bigint>;
 }
 
-/** A cut, for which every object was read and found intact. */
+/** A cut, for which every object that was read is intact. */
 export interface Restorable {
   readonly source: Source;
   readonly cut: Cut;
@@ -58,6 +59,12 @@ export interface Search {
 
 export interface SearchDeps extends Progress {
   readonly backups: SetBackups;
+  /** Set if the caller verifies the snapshots while it copies them, so that they are downloaded only once. */
+  readonly skipsSnapshots?: boolean;
+}
+
+function checkBase(source: Source, deps: SearchDeps): Promise<number> {
+  return deps.skipsSnapshots === true ? checkAllButSnapshots(source) : checkChunks(source, deps);
 }
 
 /** Checks the base of a restore point. Throws `E_BAD_DATA` if an object is missing or damaged. */
@@ -68,7 +75,7 @@ export async function checkPoint(
 ): Promise<Restorable & { readonly bytes: number }> {
   const bases = new Bases(deps.backups.repository, fingerprint);
   const source = { bases, base: await readBase(bases, bases.refOf(point)) };
-  return { source, cut: cutAtBarrier(source), bytes: await checkChunks(source, deps) };
+  return { source, cut: cutAtBarrier(source), bytes: await checkBase(source, deps) };
 }
 
 function cutAtBarrier({ base }: Source): Cut {
@@ -94,7 +101,7 @@ export async function findRestorable(deps: SearchDeps, fingerprint: bigint, want
       if (history === undefined && !isPoint({ bases, base })) continue;
       expected ??= ref.at;
       const source = { bases, base, archive: history && (await archive.open(history.number)) };
-      await checkChunks(source, deps);
+      await checkBase(source, deps);
       const found = await cutByTime(deps, source, wanted, damage);
       const isArchiveCut = (source.archive?.problems ?? []).some(({ records }) => records !== undefined);
       const isShortened = found.cut.at < expected || (isArchiveCut && found.cut.at < wanted);

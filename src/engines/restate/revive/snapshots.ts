@@ -1,11 +1,12 @@
 import { sha256 } from '../../../core/canonical.ts';
+import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
-import type { Repository } from '../../../repository/Repository.ts';
+import { listed, type Repository } from '../../../repository/Repository.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restateBases/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
-import { countSnapshotBytes, type Progress, type Source } from './source.ts';
+import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from './source.ts';
 
 /** Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their partitions. */
 
@@ -27,7 +28,21 @@ function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): Par
   return { id, lsn, path: `lsn_${String(lsn).padStart(20, '0')}-${id}` };
 }
 
-/** Copies the data files. Restate does not see them until `publishSnapshots` has run. */
+/** A chunk of a snapshot turned out to be missing or damaged after the restore was planned. */
+export class SnapshotDamage extends DrError {
+  constructor({ key, message }: Damage) {
+    super('E_PLAN_OUT_OF_DATE', {
+      message: `${message} The nodes were not changed.`,
+      hint: 'Plan again. The new plan uses an older base, or names the latest moment that can still be restored.',
+      context: { objects: [key] },
+    });
+  }
+}
+
+/**
+ * Copies the data files, and verifies every chunk on the way. Restate does not see the files until `publishSnapshots` has
+ * run. If a chunk is missing or damaged, this deletes the copies and throws `SnapshotDamage`.
+ */
 export async function stageSnapshots(
   { source, destination, runId }: Staging,
   progress: Progress,
@@ -39,17 +54,25 @@ export async function stageSnapshots(
     return snapshot.files.map((file) => ({ key: `${logId}/${path}/${file.name}`, file }));
   });
   const work = {
-    title: 'copying the snapshots',
+    title: 'verifying and copying the snapshots',
     total: countSnapshotBytes(source.base),
     unit: 'bytes',
   } as const;
-  await withProgress(progress, work, (advance) =>
-    TaskPool.each(files, FILES_AT_A_TIME, async ({ key, file }) => {
-      // An object appears only when it is complete, so a resumed run skips it.
-      for await (const there of destination.list(key)) if (there === key) return advance(file.bytes);
-      await copyFile({ source, destination, advance }, key, file);
-    }),
-  );
+  // The largest files go first, so that none of them is left to be copied alone at the end.
+  files.sort((a, b) => b.file.bytes - a.file.bytes);
+  try {
+    await withProgress(progress, work, (advance) =>
+      TaskPool.each(files, FILES_AT_A_TIME, async ({ key, file }) => {
+        // An object appears only when it is complete and verified, so a resumed run skips it.
+        if ((await listed(destination, key, (found) => found)).includes(key)) return advance(file.bytes);
+        await copyFile({ source, destination, advance }, key, file);
+      }),
+    );
+  } catch (error) {
+    const damage = toDamage(error);
+    await ignorePortError(() => TaskPool.each(files, FILES_AT_A_TIME, ({ key }) => destination.delete(key)));
+    throw new SnapshotDamage(damage);
+  }
 }
 
 async function copyFile(

@@ -87,6 +87,24 @@ export function checkChunks({ bases, base }: Source, progress: Progress): Promis
   });
 }
 
+/**
+ * Like `checkChunks`, but only lists the chunks of the snapshots. The caller must verify their content while it copies
+ * them, and before it changes a cluster.
+ */
+export async function checkAllButSnapshots({ bases, base }: Source): Promise<number> {
+  const [missing] = await bases.findMissingChunks(base);
+  if (missing !== undefined) {
+    const { key, message } = describeDamage({ key: missing, problem: 'It is missing.' });
+    throw new DrError('E_BAD_DATA', { message, context: { key } });
+  }
+  const sizes = await TaskPool.each(
+    base.logs.flatMap(({ records = [] }) => records),
+    CHUNKS_AT_A_TIME,
+    async ({ digest }) => (await bases.readChunk(digest)).length,
+  );
+  return countSnapshotBytes(base) + sumBy(sizes, (size) => size);
+}
+
 export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterSet {
   return new Map(
     Object.entries(registers).map(([key, { version, bytes }]) => [

@@ -46,6 +46,7 @@ interface Restoring extends Loading {
 /**
  * Builds a new cluster from the repository. The order matters:
  *
+ *   - The snapshots are verified as they are copied. That comes first, so that damage is found while the nodes are empty.
  *   - The cluster is provisioned without partitions, and so gets a new fingerprint. Its snapshots and backups can then
  *     never be taken for those of the old cluster, and an old node that returns cannot join it.
  *   - Snapshots, records, epochs and chains are in place before the partition table, which starts the partitions.
@@ -59,6 +60,11 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
   const { destination, nodes } = plan;
   return {
     steps: [
+      destination !== undefined && {
+        name: 'copy snapshots',
+        describe: `Verify the snapshots, and copy them into new directories of ${destination}.`,
+        run: copySnapshots,
+      },
       { name: 'look again', describe: 'Continue only if the nodes are still empty.', run: assertStillEmpty },
       ...nodes.map(
         ({ start }) =>
@@ -70,11 +76,6 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe: 'Provision a cluster without partitions, with a new fingerprint and the old deployments.',
         run: provision,
       }),
-      destination !== undefined && {
-        name: 'copy snapshots',
-        describe: `Copy the snapshots into new directories of ${destination}.`,
-        run: (input) => stageSnapshots(staging(input), input),
-      },
       members.from({
         name: 'await the nodes',
         describe: 'Wait until every node has joined.',
@@ -164,9 +165,15 @@ async function assertStillEmpty({ deps, old, plan }: Restoring): Promise<void> {
     obstacles.push('`partitionSnapshots` has changed since the plan was made.');
   if (obstacles.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `${obstacles.join(' ')} Nothing was changed.`,
+      message: `${obstacles.join(' ')} The nodes were not changed.`,
       hint: 'Plan again.',
     });
+}
+
+/** The copy can take long, so the nodes and the destination are checked both before and after it. */
+async function copySnapshots(input: Restoring): Promise<void> {
+  await assertStillEmpty(input);
+  await stageSnapshots(staging(input), input);
 }
 
 async function provision(input: Restoring): Promise<string> {

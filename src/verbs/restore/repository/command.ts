@@ -1,13 +1,23 @@
 import { type Options, usageError } from '../../../cli/options.ts';
 import type { ExitCode } from '../../../core/errorCatalogue.ts';
+import { DrError } from '../../../core/errors.ts';
 import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
+import { SnapshotDamage } from '../../../engines/restate/revive/snapshots.ts';
 import { openPoints } from '../../../engines/restorePoints.ts';
 import { finishPlan, type PlanApp } from '../../../plans/flow.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { unknownPoint } from '../../../repository/snapshots/restorePoints.ts';
 import { setOf } from '../restate/copies.ts';
 import { planRestoreCluster, restoreClusterKind } from './apply.ts';
-import { findClusterAt, findPoint, parseTime, type Selected, selectPoint, selectTime } from './select.ts';
+import {
+  findClusterAt,
+  findPoint,
+  parseTime,
+  type Selected,
+  type SelectOptions,
+  selectPoint,
+  selectTime,
+} from './select.ts';
 import { observeNodes, withDestination } from './target.ts';
 
 /**
@@ -50,16 +60,41 @@ async function mayHaveVolumes(connection: RestateConnection, point: RestatePoint
 }
 
 /** Resolves a restore point, a time or `latest`, and reads everything that it needs. */
-export async function select(
+async function select(
   connection: RestateConnection,
   wanted: string,
-  nearestProven: boolean,
+  options: SelectOptions,
 ): Promise<Selected> {
   const time = wanted === 'latest' ? Infinity : parseTime(wanted);
-  if (time !== undefined) return await selectTime(connection, time, { nearestProven });
+  if (time !== undefined) return await selectTime(connection, time, options);
   const point = await findPoint(connection, wanted);
   if (point === undefined) throw unknownPoint(openPoints(connection).repository, wanted);
-  return await selectPoint(connection, point);
+  return await selectPoint(connection, point, options);
+}
+
+/**
+ * Selects a moment without downloading its snapshots, and passes it to `restore`, which must begin with
+ * `stageSnapshots`. If anything is damaged, this selects again and reads every object. That finds an older base, or
+ * names the latest moment that can really be restored.
+ */
+export async function restoreReadingOnce<T>(
+  connection: RestateConnection,
+  { wanted, nearestProven }: { readonly wanted: string; readonly nearestProven: boolean },
+  restore: (selected: Selected) => Promise<T>,
+): Promise<T> {
+  const selected = await select(connection, wanted, { nearestProven, skipsSnapshots: true }).catch(
+    (error: unknown) => {
+      if (error instanceof DrError && error.code === 'E_NOT_RESTORABLE') return undefined;
+      throw error;
+    },
+  );
+  try {
+    if (selected !== undefined) return await restore(selected);
+  } catch (error) {
+    if (!(error instanceof SnapshotDamage)) throw error;
+    connection.reporter.warn(`${error.message} Checking whether another base can be used.`);
+  }
+  return await restore(await select(connection, wanted, { nearestProven }));
 }
 
 /** `restore --to` for Restate, onto empty nodes. */
@@ -73,13 +108,19 @@ export async function restoreFromRepository(
   if (accepted.some((value) => value !== 'cluster'))
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
   const deps = restateDeps(connection);
-  const { selection, old } = await select(connection, wanted, options.flag('nearestProven'));
-  const target = await withDestination(deps, await observeNodes(deps, old), old);
-  const plan = planRestoreCluster(selection, target, {
-    cluster: { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name },
-    plannedAt: Math.floor(app.clock.now() / 1_000),
-    isSigned: deps.backups?.repository.signed !== undefined,
-    acceptUnproven: accepted.length > 0,
-  });
-  return finishPlan(app, connection, { plan, kind: restoreClusterKind }, options);
+  const nearestProven = options.flag('nearestProven');
+  const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
+    const target = await withDestination(deps, await observeNodes(deps, old), old);
+    const plan = planRestoreCluster(selection, target, {
+      cluster: { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name },
+      plannedAt: Math.floor(app.clock.now() / 1_000),
+      isSigned: deps.backups?.repository.signed !== undefined,
+      acceptUnproven: accepted.length > 0,
+    });
+    return await finishPlan(app, connection, { plan, kind: restoreClusterKind }, options);
+  };
+  // A plan that is only shown or is saved for later must have been checked completely.
+  if (options.flag('apply') && options.text('planOut') === undefined)
+    return await restoreReadingOnce(connection, { wanted, nearestProven }, restore);
+  return await restore(await select(connection, wanted, { nearestProven }));
 }

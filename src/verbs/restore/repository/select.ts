@@ -48,8 +48,18 @@ export function formatTime(at: number): string {
   return new Date(at).toISOString();
 }
 
-function searchDeps(connection: RestateConnection): SearchDeps {
+export interface SelectOptions {
+  readonly nearestProven?: boolean;
+  /** See `SearchDeps`. */
+  readonly skipsSnapshots?: boolean;
+}
+
+function searchDeps(
+  connection: RestateConnection,
+  { skipsSnapshots = false }: SelectOptions = {},
+): SearchDeps {
   return {
+    skipsSnapshots,
     backups: setBackupDeps(connection).backups,
     reporter: connection.reporter,
     clock: connection.clock,
@@ -98,8 +108,12 @@ export interface Selected {
 }
 
 /** Reads everything that a point needs. Throws `E_NOT_RESTORABLE`, with the alternative, if an object is unusable. */
-export async function selectPoint(connection: RestateConnection, point: RestatePoint): Promise<Selected> {
-  const deps = searchDeps(connection);
+export async function selectPoint(
+  connection: RestateConnection,
+  point: RestatePoint,
+  options: SelectOptions,
+): Promise<Selected> {
+  const deps = searchDeps(connection, options);
   const fingerprint = BigInt(point.cluster.fingerprint);
   if (point.base === undefined)
     throw new DrError('E_NOT_RESTORABLE', {
@@ -140,9 +154,10 @@ const NEGLIGIBLE_MS = 1_000;
 export async function selectTime(
   connection: RestateConnection,
   wanted: number,
-  { nearestProven }: { readonly nearestProven: boolean },
+  options: SelectOptions,
 ): Promise<Selected> {
-  const deps = searchDeps(connection);
+  const { nearestProven = false } = options;
+  const deps = searchDeps(connection, options);
   const title = wanted === Infinity ? 'The latest moment' : formatTime(wanted);
   const fingerprint = await findClusterAt(connection, wanted);
   if (fingerprint === undefined) throw notRestorable(title, [], undefined);
@@ -158,7 +173,7 @@ export async function selectTime(
   const point = proven === undefined ? await findPointBefore(connection, fingerprint, cut.at) : undefined;
   if (!nearestProven)
     return toSelected(found, { warnings, ...omitUndefined({ nearestProven: proven?.at ?? point?.at }) });
-  if (point !== undefined) return await selectPoint(connection, point);
+  if (point !== undefined) return await selectPoint(connection, point, options);
   throw new DrError('E_NOT_RESTORABLE', {
     message: `No cut up to ${formatTime(cut.at)} can be proven consistent. Nothing was changed.`,
     hint: 'Plan again without `--nearest-proven`.',
