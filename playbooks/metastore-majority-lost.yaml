@@ -2,11 +2,12 @@ schemaVersion: 1
 id: metastore-majority-lost
 title: The majority of the MetaStore is lost
 symptom: >-
-  More than half of the members of the etcd MetaStore are lost or unreachable. Reconfigurations fail, but appends continue.
+  More than half of the members of the etcd or ZooKeeper MetaStore are lost or unreachable. Reconfigurations fail, but
+  appends continue.
 severity: critical
 drivers: [native]
 minutes: { least: 5, most: 30 }
-appliesWhen: { finding: METASTORE_UNREACHABLE, metaStoreKind: etcd, not: { finding: [FORK, CONTRADICTION] } }
+appliesWhen: { finding: METASTORE_UNREACHABLE, metaStoreKind: [etcd, zookeeper], not: { finding: [FORK, CONTRADICTION] } }
 now: >-
   The chains cannot be read or changed. The entries are safe on the LogServers, and running clients keep appending. However,
   if a LogServer fails now, no log can be moved off it. You have time to read each step.
@@ -15,9 +16,11 @@ doNot:
     because: >-
       it keeps the old cluster id, so old members that return can join it or re-form the old majority. It also modifies the
       survivor's only copy.
+  - command: restarting a ZooKeeper survivor as a standalone server
+    because: its chains may be out of date, and the other members would form a second MetaStore if they returned.
   - command: starting three empty members
     because: the registers would be empty, and every reconfiguration is refused until they are rebuilt.
-  - command: restoring last night's etcd snapshot by hand
+  - command: restoring last night's snapshot by hand
     because: its old chains would hide the entries in newer loglets.
   - command: deleting the old data directories
     because: they are evidence until the recovery has been verified.
@@ -36,7 +39,7 @@ steps:
         consequence: You start them, and the playbook waits until the MetaStore responds. Nothing is rebuilt.
       - id: gone
         title: No, the majority is permanently lost
-        consequence: A new etcd cluster is created from a copy of the surviving data, and completed from the LogServers.
+        consequence: A new cluster is created from a copy of the surviving data, and completed from the LogServers.
     recommended: gone
   - do: manual
     id: started
@@ -44,22 +47,22 @@ steps:
     title: Start the members with their data
     when: { answer: { members: start-them } }
     why: The MetaStore works again as soon as a majority of its members is running.
-    instruction: On each host, start etcd as usual with its original data directory.
+    instruction: On each host, start the member as usual with its original data directory.
     check: { not: { finding: METASTORE_UNREACHABLE } }
     ifItFails: Nothing was changed. Run the playbook again, and give a different answer to its first question.
     undo: There is nothing to undo.
   - do: run
     id: force
     phase: recovery
-    title: Create a new etcd cluster from the surviving data
+    title: Create a new cluster from the surviving data
     when: { finding: METASTORE_UNREACHABLE, answer: { members: gone } }
     why: >-
-      Every survivor is copied first. The best copy is restored as a new cluster that old members cannot join, and is
+      Every survivor is copied first. The best copy is restored as a new cluster that old members cannot take over, and is
       completed from the LogServers. Only then is the cluster opened at the old addresses, and members are added one at a
       time. If vlog-dr cannot start the processes itself, it prints the commands for each host and waits until they take
       effect.
     command: force-new-cluster
-    needs: { finding: METASTORE_UNREACHABLE, metaStoreKind: etcd }
+    needs: { finding: METASTORE_UNREACHABLE, metaStoreKind: [etcd, zookeeper] }
     consents:
       accept-loss: >-
         The log continues with the entries on the reachable LogServers. Entries that exist only on unreachable LogServers
@@ -112,6 +115,6 @@ steps:
     undo: There is nothing to undo, because this step only adds snapshots.
 afterwards:
   - >-
-    Stop any old members that return. They cannot join the new cluster or change a log, but clients could read old chains
-    from them.
+    Stop any old members that return. They cannot change a log, but clients could read old chains from them. A ZooKeeper
+    member may rejoin once its old data has been moved aside.
   - Run `vlog-dr place` to see which failures the new members can survive, and where to put them.

@@ -6,8 +6,8 @@ import type { LogId } from './ids.ts';
 
 /** The largest register that a MetaStore accepts. */
 export interface RegisterLimit {
-  /** `etcd` limits the stored value, which may be compact. `http` limits the request, which is always plain JSON. */
-  readonly of: 'etcd' | 'http';
+  /** `etcd` and `zookeeper` limit the stored value, which may be compact. `http` limits the request, which is always plain JSON. */
+  readonly of: 'etcd' | 'zookeeper' | 'http';
   readonly bytes: number;
 }
 
@@ -27,7 +27,7 @@ export function requiredRoom({ bytes }: RegisterLimit): number {
   return Math.min(ROOM_BYTES, Math.floor(bytes / 4));
 }
 
-/** Encodes a register for etcd. It stays plain, and readable by earlier releases, up to half of the limit. */
+/** Encodes a register for etcd or ZooKeeper. It stays plain, and readable by earlier releases, up to half of the limit. */
 export function encodeWithin(limit: RegisterLimit, logId: LogId, chain: Chain): string {
   return encodeRegister(logId, chain, limit.bytes / 2);
 }
@@ -36,7 +36,7 @@ export function encodeWithin(limit: RegisterLimit, logId: LogId, chain: Chain): 
 export function measureRegister(chain: Chain, limit: RegisterLimit | undefined): RegisterSize | undefined {
   if (limit === undefined || isPlainWithin(chain, limit.bytes / 2)) return undefined;
   const sizeBytes =
-    limit.of === 'etcd' ? Buffer.byteLength(encodeWithin(limit, chain.logId, chain)) : jsonBytes(chain);
+    limit.of === 'http' ? jsonBytes(chain) : Buffer.byteLength(encodeWithin(limit, chain.logId, chain));
   if (sizeBytes <= limit.bytes / 2) return undefined;
   return { sizeBytes, limitBytes: limit.bytes, isFull: sizeBytes + requiredRoom(limit) > limit.bytes };
 }
@@ -60,6 +60,8 @@ export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effec
 
 /** The remedies that keep every entry. Trimming also makes room, but it deletes entries. */
 export function describeWaysForward({ of }: RegisterLimit): string {
+  if (of === 'zookeeper')
+    return 'To keep every entry, restart each ZooKeeper server with a higher `-Djute.maxbuffer` and set `metaStore.maxBufferBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into DIR`.';
   return of === 'etcd'
     ? 'To keep every entry, restart each etcd member with a higher `--max-request-bytes` and set `metaStore.maxRequestBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into DIR`.'
     : "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into URL`.";

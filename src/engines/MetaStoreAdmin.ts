@@ -51,7 +51,7 @@ export interface SurvivorSource {
 }
 
 export interface SurvivorCopy {
-  readonly engine: 'etcd' | 'file';
+  readonly engine: 'etcd' | 'zookeeper' | 'file';
   readonly revision?: string;
   /** The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged. */
   readonly otherKeys: number;
@@ -89,7 +89,7 @@ export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
  * if a member misbehaves, and `DrError` if a path that the operator gave cannot be used.
  */
 export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents> {
-  readonly kind: 'etcd' | 'file';
+  readonly kind: 'etcd' | 'zookeeper' | 'file';
   /** Who starts and stops members. With `operator`, vlog-dr prints instructions and waits for them to take effect. */
   readonly controlledBy: 'tool' | 'operator';
   readonly members: readonly MemberConfig[];

@@ -29,7 +29,8 @@ function logServers({ logServers }: Config): Asked[] {
 }
 
 function metaStores({ metaStore, cluster, timeouts }: Config): Asked[] {
-  if (metaStore.kind === 'file') return [];
+  // ZooKeeper's client port does not tell the time.
+  if (metaStore.kind === 'file' || metaStore.kind === 'zookeeper') return [];
   if (metaStore.kind === 'file-http') return [{ of: 'the MetaStore', url: metaStore.url }];
   const context = { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs };
   const { tls: certificates = {} } = etcdOptions(metaStore, context);

@@ -37,7 +37,7 @@ const atomsSchema = z.strictObject({
   /** Whether the repository holds a snapshot of any log of this cluster. */
   backup: z.enum(['some', 'none']).optional(),
   metaStore: oneOrMore(z.enum(['ok', 'degraded', 'lost'])).optional(),
-  metaStoreKind: oneOrMore(z.enum(['file', 'etcd', 'restate'])).optional(),
+  metaStoreKind: oneOrMore(z.enum(['file', 'etcd', 'zookeeper', 'restate'])).optional(),
   /** The weakest verdict, over all logs, that a rebuild would reach now. */
   rebuild: oneOrMore(z.enum(['proven', 'unproven', 'contradiction'])).optional(),
   /** Whether the cluster has any logs. */

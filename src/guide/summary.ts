@@ -10,7 +10,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'Do not create the missing logs, and do not start applications yet.',
   ],
   METASTORE_SPLIT: [
-    "The MetaStore's endpoints belong to different etcd clusters.",
+    "The MetaStore's endpoints belong to different clusters.",
     'Do not rebuild the MetaStore, and do not restart clients.',
   ],
   CLUSTER_LOST: [

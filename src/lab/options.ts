@@ -74,7 +74,7 @@ export const sandbox: readonly CommandSpec<App>[] = [
         '--min-nodeset-size <N>',
         'the minimum size of a new loglet (default: a majority of all servers, at most --nodeset-size)',
       ],
-      ['--metastore <KIND>', 'file (default; builtin for Restate), or etcd with three members'],
+      ['--metastore <KIND>', 'file (default; builtin for Restate), or etcd or zookeeper with three members'],
       ['--zookeeper', 'start a ZooKeeper ensemble (zk1 to zk3) for ZooKeeper loglets'],
       ['--metadata-nodes <N>', 'Restate: the number of dedicated metadata nodes'],
       ['--repo <URL>', 'the backup repository: s3://, gs://, az:// or file:///'],

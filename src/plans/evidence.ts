@@ -67,7 +67,7 @@ export async function openEvidence(
 }
 
 function isAddress(location: string): boolean {
-  return /^(etcd\+)?https?:\/\//.test(location);
+  return /^((etcd\+)?http|zk|zookeeper)s?:\/\//.test(location);
 }
 
 async function readCaches(

@@ -7,8 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   findZooKeeper,
   prepareZooKeeperServer,
+  type ServerOptions,
   type ZooKeeperPorts,
-} from '../../src/lab/sandbox/zookeeperServer.ts';
+} from '../../src/engines/zookeeper/server.ts';
 import { readServerStatus } from '../../src/log/zookeeper/serverStatus.ts';
 import { type SessionOptions, ZooKeeperSession } from '../../src/log/zookeeper/session.ts';
 import { freePorts } from '../../src/system/network.ts';
@@ -17,26 +18,34 @@ import { freePorts } from '../../src/system/network.ts';
 export class ZooKeeper {
   readonly dir: string;
   readonly members: readonly ZooKeeperPorts[];
-  readonly #settings: readonly string[];
+  readonly #options: ServerOptions;
   readonly #processes = new Map<number, ChildProcess>();
   readonly #sessions: ZooKeeperSession[] = [];
   #roots = 0;
 
-  private constructor(dir: string, members: readonly ZooKeeperPorts[], settings: readonly string[]) {
+  private constructor(dir: string, members: readonly ZooKeeperPorts[], options: ServerOptions) {
     this.dir = dir;
     this.members = members;
-    this.#settings = settings;
+    this.#options = options;
   }
 
   /** `settings` are additional lines for zoo.cfg. */
-  static async start({ members = 1, settings = [] as readonly string[] } = {}): Promise<ZooKeeper> {
+  static async start({
+    members = 1,
+    settings = [],
+    maxBufferBytes,
+  }: {
+    members?: number;
+    settings?: readonly string[];
+    maxBufferBytes?: number;
+  } = {}): Promise<ZooKeeper> {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-zookeeper-'));
     const ports = await freePorts(members * 3);
     const all = Array.from({ length: members }, (_, index) => {
       const [port = 0, peerPort = 0, electionPort = 0] = ports.slice(index * 3);
       return { port, peerPort, electionPort };
     });
-    const zookeeper = new ZooKeeper(dir, all, settings);
+    const zookeeper = new ZooKeeper(dir, all, { extraSettings: settings, maxBufferBytes });
     await zookeeper.begin(...all.keys()).catch(async (error: unknown) => {
       await zookeeper.stop();
       throw error;
@@ -100,7 +109,7 @@ export class ZooKeeper {
       this.members,
       index,
       this.dataDir(index),
-      this.#settings,
+      this.#options,
     );
     const child = spawn(installed.java, args, { stdio: ['ignore', 'ignore', 'pipe'] });
     let output = '';

@@ -224,7 +224,7 @@ export const metaStoreHealthSchema = z.strictObject({
        * it.
        */
       room: roomSchema.exactOptional(),
-      /** etcd only: the id of the etcd cluster that this member belongs to, and its current revision. */
+      /** etcd and ZooKeeper only: the id of the cluster that this member belongs to, and its current revision. */
       clusterId: z.string().exactOptional(),
       revision: z.string().exactOptional(),
       /** etcd only: `false` if the configuration names this endpoint and etcd's member list does not. */

@@ -2,7 +2,12 @@ import type { Durability, Location } from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
 import type { Tolerance } from '../../core/placement/tolerance.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
-import type { EtcdConfigInput, RepositoryConfigInput, RestateConfigInput } from './schema.ts';
+import type {
+  EtcdConfigInput,
+  RepositoryConfigInput,
+  RestateConfigInput,
+  ZooKeeperMetaStoreConfig,
+} from './schema.ts';
 
 interface CommonConfig {
   readonly file: string;
@@ -59,7 +64,9 @@ export type MetaStoreConfig =
   | { readonly kind: 'file'; readonly dir: string }
   /** A file MetaStore behind its HTTP server. */
   | { readonly kind: 'file-http'; readonly url: string }
-  | EtcdConfig;
+  | EtcdConfig
+  /** Its URL always has a path. */
+  | ZooKeeperMetaStoreConfig;
 
 export type EtcdConfig = Omit<EtcdConfigInput, 'members'> & {
   /** The prefix of all keys. It begins with a slash and does not end with one. */

@@ -40,7 +40,9 @@ export function draftConfig(draft: {
   const metaStore =
     'endpoints' in found
       ? { kind: 'etcd', ...found }
-      : { kind: 'file', ...('url' in found ? { endpoints: [found.url] } : found) };
+      : 'ensemble' in found
+        ? { kind: 'zookeeper', url: found.ensemble }
+        : { kind: 'file', ...('url' in found ? { endpoints: [found.url] } : found) };
   const tokenHint =
     credentials.tokenFile === undefined
       ? '# tokenFile: token.txt      # secrets are never written here\n'

@@ -1,5 +1,6 @@
 import { parseDurability } from '../../core/durability.ts';
 import { clusterId, serverId } from '../../core/ids.ts';
+import { findZooKeeperUrlProblem, isZooKeeperUrl } from '../../log/zookeeper/address.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import { ADDRESS_FORMS, isDialable } from '../restate/addresses.ts';
 import type {
@@ -19,6 +20,7 @@ import type {
   RepositoryConfigInput,
   RestateConfigInput,
 } from './schema.ts';
+import { resolveZooKeeper, zooKeeperAt } from './zookeeperMetaStore.ts';
 
 /** Values that override the file. Flags take precedence over `VLOG_DR_*` variables. */
 export interface ConfigOverrides extends CredentialFiles {
@@ -145,6 +147,7 @@ function ownMetaStore(
   problems: ConfigProblem[],
 ): MetaStoreConfig {
   if (metaStore.kind === 'etcd') return resolveEtcd(metaStore, cluster.id, context);
+  if (metaStore.kind === 'zookeeper') return resolveZooKeeper(metaStore, cluster.id, context.resolveFromFile);
   const { dir, endpoints } = metaStore;
   if ((dir === undefined) === (endpoints === undefined)) {
     const received = dir === undefined ? 'neither' : 'both';
@@ -156,15 +159,23 @@ function ownMetaStore(
 }
 
 /** The accepted forms of a MetaStore address. */
-export const METASTORE_FORMS = 'http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, or a directory';
+export const METASTORE_FORMS =
+  'http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, zk://HOST:PORT,HOST:PORT/PATH, or a directory';
 
 /**
- * Parses a MetaStore address: a URL, a directory, or etcd endpoints with an optional prefix. Returns `undefined` if the
- * text is none of these.
+ * Parses a MetaStore address: a URL, a directory, a ZooKeeper ensemble, or etcd endpoints with an optional prefix.
+ * Returns `undefined` if the text is none of these.
  */
 export function parseMetaStore(
   text: string,
-): { readonly url: string } | { readonly dir: string } | EtcdAddress | undefined {
+):
+  | { readonly url: string }
+  | { readonly dir: string }
+  | { readonly ensemble: string }
+  | EtcdAddress
+  | undefined {
+  if (isZooKeeperUrl(text))
+    return findZooKeeperUrlProblem(text) === undefined ? { ensemble: text } : undefined;
   if (/^(https?|unix):/.test(text)) return { url: text };
   if (text.startsWith('etcd+')) return parseEtcdAddress(text);
   // Reject a bare HOST:PORT. Read as a directory, it would be an empty MetaStore, and a healthy cluster would seem to
@@ -185,6 +196,7 @@ export function metaStoreAt(
   const found = parseMetaStore(address);
   if (found === undefined) return undefined;
   if ('url' in found) return { kind: 'file-http', url: found.url };
+  if ('ensemble' in found) return zooKeeperAt(found.ensemble, metaStore, cluster.id);
   if ('dir' in found) return { kind: 'file', dir: resolve(found.dir) };
   const configured = metaStore.kind === 'etcd' ? metaStore : { kind: 'etcd' as const };
   return { ...configured, prefix: `/vlog-dr/${cluster.id}`, ...found };

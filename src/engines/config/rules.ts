@@ -14,6 +14,7 @@ import { isOverheard, parseSocketPath } from '../../system/network.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import type { AnyConfig, Config, ConfigProblem, EtcdConfig } from './config.ts';
 import { describeValue } from './problems.ts';
+import { findZooKeeperProblems } from './zookeeperMetaStore.ts';
 
 type Rule<C extends AnyConfig> = (config: C) => ConfigProblem[];
 
@@ -49,6 +50,8 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
         ? []
         : problem(`logServers[${index}].url`, 'an http or https URL, or unix:/path/of/a.sock', url),
     ),
+  zooKeeperMetaStoreIsComplete: ({ metaStore }) =>
+    metaStore.kind === 'zookeeper' ? findZooKeeperProblems(metaStore) : [],
   requiredSnapshotsCanBeSigned: ({ repository }) =>
     repository?.mode !== 'required' || repository.keys === undefined || repository.keys.file !== undefined
       ? []

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
+import { findZooKeeperUrlProblem } from '../../log/zookeeper/address.ts';
 
 /**
  * The schema of `vlog-dr.yaml`. Unknown keys are rejected, so that a misspelt key is not silently ignored and secrets
@@ -105,6 +106,61 @@ const etcdMetaStoreSchema = z.strictObject({
 });
 export type EtcdConfigInput = Frozen<z.infer<typeof etcdMetaStoreSchema>>;
 
+const zooKeeperMetaStoreSchema = z.strictObject({
+  kind: z.literal('zookeeper'),
+  url: z
+    .string()
+    .max(4_096)
+    .refine((text) => findZooKeeperUrlProblem(text) === undefined, 'expected zk://host:port,host:port/path')
+    .describe(
+      'All members of the ensemble, as `zk://host:port,host:port/path`, or `zks://…` for TLS. Default path: `/vlog-dr/<cluster id>`.',
+    ),
+  caFile: path.exactOptional().describe('The CA certificates with which to verify the members.'),
+  certFile: path.exactOptional().describe('The client certificate.'),
+  keyFile: path.exactOptional().describe('The private key of the client certificate.'),
+  username: z
+    .string()
+    .regex(/^[^:]+$/, 'expected a name without a colon')
+    .exactOptional()
+    .describe('The user for digest authentication.'),
+  passwordFile: path.exactOptional().describe('The file with the password of that user.'),
+  maxBufferBytes: z
+    .number()
+    .int()
+    .min(65_536)
+    .max(1_073_741_824)
+    .exactOptional()
+    .describe("The servers' `jute.maxbuffer`, if it is not 1 MiB."),
+  members: z
+    .array(
+      z.strictObject({
+        name,
+        address: z.string().min(1).describe('The `host:port` of the member, as in `url`.'),
+        dataDir: path.exactOptional().describe('The data directory on the machine of that member.'),
+        location: z
+          .string()
+          .min(1)
+          .exactOptional()
+          .describe('The location of the member, as `region/zone/rack`.'),
+        configFile: path
+          .exactOptional()
+          .describe('With `localRunDir`: the `zoo.cfg` with which to start the member.'),
+        myid: z
+          .number()
+          .int()
+          .min(1)
+          .max(255)
+          .exactOptional()
+          .describe('With `localRunDir`: the server id of the member.'),
+      }),
+    )
+    .max(64)
+    .exactOptional()
+    .describe('For `force-new-cluster` and `place`: details of the members in `url`.'),
+  localRunDir: path.exactOptional().describe(LOCAL_RUN_DIR),
+});
+export type ZooKeeperMetaStoreConfig = Frozen<z.infer<typeof zooKeeperMetaStoreSchema>>;
+
 const repositorySchema = z.strictObject({
   url: url.describe(
     '`s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///directory`. It must not contain credentials; see `docs/operations/object-stores.md`.',
@@ -194,7 +250,11 @@ export const clusterConfigSchema = z.strictObject({
     })
     .describe('The identity of the cluster.'),
   metaStore: z
-    .discriminatedUnion('kind', [fileMetaStoreSchema, etcdMetaStoreSchema], 'expected file or etcd')
+    .discriminatedUnion(
+      'kind',
+      [fileMetaStoreSchema, etcdMetaStoreSchema, zooKeeperMetaStoreSchema],
+      'expected file, etcd or zookeeper',
+    )
     .describe('The MetaStore, which holds the chains.'),
   logServers: z
     .array(

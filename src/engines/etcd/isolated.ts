@@ -33,7 +33,8 @@ interface IsolatedStart extends NewMember {
 
 const START_MS = 60_000;
 const POLL_MS = 20;
-const MARK = '.running.json';
+/** The suffix of the file that records a process on a copy. `sweep` looks for these files. */
+export const MARK = '.running.json';
 
 /**
  * Starts an etcd that listens on private loopback ports, whatever addresses its data contains. The process is recorded
@@ -120,13 +121,13 @@ async function end(child: ChildProcess): Promise<void> {
 
 const markSchema = z.object({ etcd: processIdentitySchema, tool: processIdentitySchema });
 
-async function record(path: string, child: ChildProcess): Promise<void> {
+export async function record(path: string, child: ChildProcess): Promise<void> {
   const [etcd, tool] = await Promise.all([identifyProcess(child.pid ?? 0), identifySelf()]);
   if (etcd !== undefined) await replaceFile(path, JSON.stringify({ etcd, tool }));
 }
 
-/** Stops the etcd processes that dead vlog-dr processes left running in this directory. */
-export async function sweep({ clock }: EtcdAdminOptions, dir: string): Promise<void> {
+/** Stops the servers that dead vlog-dr processes left running in this directory. */
+export async function sweep({ clock }: Pick<EtcdAdminOptions, 'clock'>, dir: string): Promise<void> {
   const names = await readdir(dir, { recursive: true }).catch(() => [] as string[]);
   for (const name of names.filter((one) => one.endsWith(MARK))) {
     const path = join(dir, name);

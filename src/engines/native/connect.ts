@@ -163,6 +163,10 @@ async function metaStoreDriver(
       const { openEtcd } = await import('../credentials.ts');
       return openEtcd(metaStore, { clusterId: cluster.id, requestTimeoutMs });
     }
+    case 'zookeeper': {
+      const { openZooKeeperMetaStore } = await import('../zookeeper/connect.ts');
+      return openZooKeeperMetaStore(metaStore, { clusterId: cluster.id, timeoutMs: requestTimeoutMs });
+    }
   }
 }
 

@@ -25,6 +25,17 @@ interface Context {
 /** The members of the configured MetaStore, as processes with data directories. */
 export async function openMetaStoreAdmin(config: Config, context: Context): Promise<MetaStoreAdmin> {
   const { metaStore, cluster, timeouts } = config;
+  if (metaStore.kind === 'zookeeper') {
+    const { readZooKeeperOptions } = await import('../zookeeper/connect.ts');
+    const { ZooKeeperAdmin } = await import('../zookeeper/zooKeeperAdmin.ts');
+    const driver = readZooKeeperOptions(metaStore, { clusterId: cluster.id, timeoutMs: timeouts.requestMs });
+    return new ZooKeeperAdmin({
+      ...context,
+      config: metaStore,
+      driver,
+      workDir: join(config.stateDir, 'force-new-cluster'),
+    });
+  }
   const isEtcd = metaStore.kind === 'etcd';
   const etcd: EtcdConfig = isEtcd
     ? metaStore

@@ -253,7 +253,7 @@ function parseRequest(options: Options): UpRequest {
     zones,
     logs: options.count('logs') ?? 1,
     // Here `--metastore` is the kind of store. In other commands it is an address.
-    metaStore: options.oneOf('metastore', ['file', 'etcd']) ?? ('file' as const),
+    metaStore: options.oneOf('metastore', ['file', 'etcd', 'zookeeper']) ?? ('file' as const),
     zookeeper: options.flag('zookeeper'),
     ...(repository === undefined ? {} : { repository }),
     policy: {

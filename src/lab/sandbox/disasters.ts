@@ -145,7 +145,10 @@ function assertFileStore({ state }: Sandbox): void {
   if (state.metaStore.kind === 'file') return;
   throw new DrError('E_USAGE', {
     message: 'Only a `file` MetaStore can be copied this way. Nothing was done.',
-    hint: 'For etcd, run `etcdctl snapshot save copy.db`, and then `vlog-dr force-new-cluster --snapshot copy.db`.',
+    hint:
+      state.metaStore.kind === 'zookeeper'
+        ? 'For ZooKeeper, copy the data directory of a stopped member, and pass the copy to `vlog-dr force-new-cluster --data-dir`.'
+        : 'For etcd, run `etcdctl snapshot save copy.db`, and then `vlog-dr force-new-cluster --snapshot copy.db`.',
   });
 }
 

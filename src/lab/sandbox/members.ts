@@ -39,6 +39,8 @@ export async function startLogServerMember(access: SandboxAccess, id: string): P
 export async function startMetaStoreMember(access: SandboxAccess, id: string): Promise<void> {
   const { sandbox, metaStore } = access;
   if (sandbox.state.metaStore.kind === 'etcd') return await startEtcdMember(access, id);
+  if (sandbox.state.metaStore.kind === 'zookeeper')
+    return await startZooKeeperMember(access, sandbox.state.metaStore.members, id);
   const member = sandbox.state.metaStore.members.find((one) => one.id === id);
   if (member === undefined) throw new Error(`${id} is not a MetaStore member of this sandbox`);
   await startProcess(access, id, {

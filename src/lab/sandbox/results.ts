@@ -116,6 +116,7 @@ export const sandboxStateSchema = z.strictObject({
       kind: z.literal('etcd'),
       members: z.array(z.strictObject({ id, port, peerPort: port })).min(1),
     }),
+    z.strictObject({ kind: z.literal('zookeeper'), members: z.array(zooKeeperMember).min(1) }),
     /** Restate only. The store runs on the regular nodes, or on dedicated nodes that hold nothing else. */
     z.strictObject({ kind: z.literal('builtin'), members: z.array(z.strictObject({ id, port })) }),
   ]),

@@ -7,6 +7,7 @@ import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
 import { openLog } from '../../engines/connection.ts';
+import { findZooKeeper } from '../../engines/zookeeper/server.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { exists, makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
@@ -17,8 +18,7 @@ import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from 
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';
 import type { SandboxState, SandboxStatus } from './results.ts';
 import { sandboxStatus, startMembers, stopSandbox, wipeMembers } from './verbs.ts';
-import { designEnsemble, ensembleUrl } from './zookeeper.ts';
-import { findZooKeeper } from './zookeeperServer.ts';
+import { describeZooKeeperMember, designEnsemble, ensembleUrl } from './zookeeper.ts';
 
 /** The smallest etcd cluster that survives the loss of one member. */
 export const ETCD_MEMBERS = 3;
@@ -28,7 +28,7 @@ export interface UpRequest {
   readonly servers: number;
   readonly zones: number;
   readonly logs: number;
-  readonly metaStore: 'file' | 'etcd';
+  readonly metaStore: 'file' | 'etcd' | 'zookeeper';
   /** Whether to start an ensemble for ZooKeeper loglets. */
   readonly zookeeper?: boolean;
   readonly repository?: string;
@@ -168,7 +168,10 @@ async function designSandbox(app: App, request: UpRequest): Promise<SandboxState
       port,
       location: `local/z${(index % request.zones) + 1}/r${index + 1}`,
     })),
-    metaStore: designMetaStore(request.metaStore, free.slice(request.servers)),
+    metaStore:
+      request.metaStore === 'zookeeper'
+        ? { kind: 'zookeeper', members: await designEnsemble('m') }
+        : designMetaStore(request.metaStore, free.slice(request.servers)),
     ...(request.zookeeper && { zookeeper: { members: await designEnsemble('zk') } }),
     ...(request.repository === undefined ? {} : { repository: request.repository }),
     logs: Array.from({ length: request.logs }, (_, index) => String(index + 1)),
@@ -176,10 +179,7 @@ async function designSandbox(app: App, request: UpRequest): Promise<SandboxState
   };
 }
 
-export function designMetaStore(
-  kind: UpRequest['metaStore'],
-  ports: readonly number[],
-): SandboxState['metaStore'] {
+export function designMetaStore(kind: 'file' | 'etcd', ports: readonly number[]): SandboxState['metaStore'] {
   const [port = 0] = ports;
   if (kind === 'file') return { kind, members: [{ id: 'm1', port }] };
   const members = Array.from({ length: ETCD_MEMBERS }, (_, index) => ({
@@ -225,7 +225,9 @@ function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
     cluster: { name: state.name, id: state.clusterId },
     metaStore: {
       kind: state.metaStore.kind,
-      endpoints: state.metaStore.members.map((member) => urlOf(member.port)),
+      ...(state.metaStore.kind === 'zookeeper'
+        ? { url: ensembleUrl(state.metaStore.members) }
+        : { endpoints: state.metaStore.members.map((member) => urlOf(member.port)) }),
       ...localMembers(state),
     },
     logServers: state.logServers.map(({ id, port, location }) => ({ id, url: urlOf(port), location })),
@@ -240,15 +242,15 @@ function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
 }
 
 /**
- * Lists the local etcd members, so that `force-new-cluster` can run the steps that operators would have to run on real
+ * Lists the local members, so that `force-new-cluster` can run the steps that operators would have to run on real
  * hosts.
  */
 function localMembers({ metaStore, logServers }: SandboxState) {
-  if (metaStore.kind !== 'etcd') return {};
+  if (metaStore.kind !== 'etcd' && metaStore.kind !== 'zookeeper') return {};
   const zones = [...new Set(logServers.map(({ location }) => zoneOf(location)))];
   return {
     members: metaStore.members.map((member, index) => ({
-      ...describeEtcdMember(member),
+      ...('electionPort' in member ? describeZooKeeperMember(member, index) : describeEtcdMember(member)),
       location: zones[index % zones.length],
     })),
     localRunDir: 'run',

@@ -1,3 +1,4 @@
+import { findZooKeeper, prepareZooKeeperServer } from '../../engines/zookeeper/server.ts';
 import { formatZooKeeperUrl } from '../../log/zookeeper/address.ts';
 import { readServerStatus } from '../../log/zookeeper/serverStatus.ts';
 import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
@@ -6,7 +7,6 @@ import { freePorts } from '../../system/network.ts';
 import { memberDataDir, type Startable } from './layout.ts';
 import { readState, startProcess } from './processes.ts';
 import type { ZooKeeperMember } from './results.ts';
-import { findZooKeeper, prepareZooKeeperServer } from './zookeeperServer.ts';
 
 /** The smallest ensemble that survives the loss of one member. */
 const ENSEMBLE_SIZE = 3;
@@ -23,6 +23,12 @@ export async function designEnsemble(prefix: string): Promise<ZooKeeperMember[]>
 export function ensembleUrl(members: readonly { readonly port: number }[], root = ''): string {
   const servers = members.map(({ port }) => ({ host: '127.0.0.1', port }));
   return formatZooKeeperUrl({ servers, root, usesTls: false });
+}
+
+/** A member of the MetaStore as a configuration file lists it. The paths are relative to the sandbox. */
+export function describeZooKeeperMember({ id, port }: ZooKeeperMember, index: number) {
+  const dataDir = `metastore/${id}`;
+  return { name: id, address: `127.0.0.1:${port}`, dataDir, configFile: `${dataDir}.cfg`, myid: index + 1 };
 }
 
 /**

@@ -36,12 +36,14 @@ export type WriteOutcome =
   /** Nothing was written. `index` is the first operation that failed. */
   | { readonly ok: false; readonly reason: Rejection; readonly index: number };
 
+/** The servers add headers to a request when they replicate it. */
+export const REPLICATION_BYTES = 1024;
+
 /**
  * The largest request that is sent. A server drops the connection instead of returning an error if a request exceeds
- * `jute.maxbuffer`, which is 1 MiB minus one byte by default. The margin covers the headers that the servers add when
- * they replicate the request.
+ * `jute.maxbuffer`, which is 1 MiB minus one byte by default.
  */
-export const MAX_REQUEST_BYTES: number = 1024 * 1024 - 1024;
+export const MAX_REQUEST_BYTES: number = 1024 * 1024 - REPLICATION_BYTES;
 
 /** An upper bound for the header, lengths, flags and ACL of one operation. */
 const OPERATION_OVERHEAD = 128;

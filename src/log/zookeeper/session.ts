@@ -1,16 +1,24 @@
 import { PortError } from '../../core/errors.ts';
 import { isLoopback } from '../../system/network.ts';
-import { formatServer, formatZooKeeperUrl, parseZooKeeperUrl, type ZooKeeperAddress } from './address.ts';
+import {
+  formatServer,
+  formatZooKeeperUrl,
+  parseZooKeeperUrl,
+  type ZooKeeperAddress,
+  type ZooKeeperServer,
+} from './address.ts';
 import type { Connection, ConnectionLost, ConnectionOptions, Reply } from './connection.ts';
 import { type DigestAuth, readDigestAuth } from './credentials.ts';
 import {
   MAX_REQUEST_BYTES,
   type Operation,
   operationBytes,
+  REPLICATION_BYTES,
   type Rejection,
   type WriteOutcome,
   type ZnodeStat,
 } from './operations.ts';
+import { readServerStatus, type ServerStatus } from './serverStatus.ts';
 import type { ZooKeeperTls } from './socket.ts';
 
 export interface SessionOptions {
@@ -22,6 +30,8 @@ export interface SessionOptions {
   readonly auth?: DigestAuth | undefined;
   /** Used only with a `zks://` URL. */
   readonly tls?: ZooKeeperTls | undefined;
+  /** The servers' `jute.maxbuffer`, if it is not the default. */
+  readonly maxBufferBytes?: number | undefined;
 }
 
 const REJECTIONS: Readonly<Record<string, Rejection>> = {
@@ -52,6 +62,8 @@ export class ZooKeeperSession {
   readonly address: ZooKeeperAddress;
   /** The normalized URL. It never contains secrets. */
   readonly url: string;
+  /** The largest request that is sent. */
+  readonly maxRequestBytes: number;
   readonly #timeoutMs: number;
   readonly #options: ConnectionOptions;
   readonly #candidates = new Set<Connection>();
@@ -62,9 +74,11 @@ export class ZooKeeperSession {
   #nextSync: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor({ url, timeoutMs, auth = readDigestAuth(process.env), tls }: SessionOptions) {
+  constructor({ url, timeoutMs, auth = readDigestAuth(process.env), tls, maxBufferBytes }: SessionOptions) {
     this.address = parseZooKeeperUrl(url);
     this.url = formatZooKeeperUrl(this.address);
+    this.maxRequestBytes =
+      maxBufferBytes === undefined ? MAX_REQUEST_BYTES : maxBufferBytes - REPLICATION_BYTES;
     this.#timeoutMs = timeoutMs;
     this.#options = { auth, tls: this.address.usesTls ? (tls ?? {}) : undefined };
     this.#nextServer = Math.floor(Math.random() * this.address.servers.length);
@@ -130,7 +144,7 @@ export class ZooKeeperSession {
     return this.multi([{ type: 'delete', path, version }]);
   }
 
-  /** Applies all operations atomically, or none. Throws `denied` if they exceed `MAX_REQUEST_BYTES` in total. */
+  /** Applies all operations atomically, or none. Throws `denied` if they exceed `maxRequestBytes` in total. */
   multi(operations: readonly Operation[]): Promise<WriteOutcome> {
     return this.#write(operations.map((one) => ({ ...one, path: this.#absolute(one.path) })));
   }
@@ -147,6 +161,11 @@ export class ZooKeeperSession {
     }
   }
 
+  /** Asks one server for its state, outside the session. */
+  readStatus(server: ZooKeeperServer): Promise<ServerStatus> {
+    return readServerStatus(server, { timeoutMs: this.#timeoutMs, tls: this.#options.tls });
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const candidate of this.#candidates) candidate.destroy('the client was closed');
@@ -159,10 +178,10 @@ export class ZooKeeperSession {
 
   async #write(operations: readonly Operation[]): Promise<WriteOutcome> {
     const bytes = operations.reduce((sum, operation) => sum + operationBytes(operation, ''), 0);
-    if (bytes > MAX_REQUEST_BYTES)
+    if (bytes > this.maxRequestBytes)
       throw new PortError('denied', {
         subject: 'zookeeper write',
-        message: `the request has ${bytes} bytes, but ZooKeeper accepts at most ${MAX_REQUEST_BYTES}. It was not sent`,
+        message: `the request has ${bytes} bytes, but ZooKeeper accepts at most ${this.maxRequestBytes}. It was not sent`,
         hint: 'Write less data at once.',
       });
     const reply = await this.#call('write', true, (connection) => connection.multi(operations));

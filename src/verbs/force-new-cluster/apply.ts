@@ -126,7 +126,7 @@ async function verifyMembers(
         chain.generation.number < plan.rebuild.generation.number
       )
         throw new DrError('E_REGISTER_TAKEN', {
-          message: `The register of log ${logId} holds ${chain === undefined ? 'nothing' : `version ${chain.version}`} instead of version ${version}. The etcd cluster that this run saved holds the correct version.`,
+          message: `The register of log ${logId} holds ${chain === undefined ? 'nothing' : `version ${chain.version}`} instead of version ${version}. The cluster that this run saved holds the correct version.`,
         });
       await registers.proveWritable(logId);
     }
@@ -197,7 +197,7 @@ function titleText({ start, engine, rebuild, serving, additions }: ForceNewClust
   const count = serving.length + additions.length;
   if (engine === 'file') return `restore the registers as generation ${generation}`;
   if (start === 'running') return `serving members: ${serving.length}; wanted: ${count}`;
-  return `create a new etcd cluster of ${count + 1} members, as generation ${generation}`;
+  return `create a new ${engine === 'zookeeper' ? 'ZooKeeper ensemble' : 'etcd cluster'} of ${count + 1} members, as generation ${generation}`;
 }
 
 function memberText({ name, clientUrl, state, old, detail, ended }: PlannedMember): string {
@@ -219,13 +219,17 @@ function survivorText(survivor: ForceNewClusterPlan['survivors'][number]): strin
   ];
 }
 
-function choiceText({ start, survivors, token }: ForceNewClusterPlan): string[] {
+function choiceText({ engine, start, survivors, token }: ForceNewClusterPlan): string[] {
   if (start === 'running') return [];
   const why =
-    'restored under a new token. With --force-new-cluster the cluster id would stay the same, old members could join, and revision numbers would be reused for different values';
+    engine === 'zookeeper'
+      ? 'restored under a much higher epoch, so that no old member can win an election against it'
+      : 'restored under a new token. With --force-new-cluster the cluster id would stay the same, old members could join, and revision numbers would be reused for different values';
   if (start === 'empty')
-    return [`No survivor can be restored, so an empty etcd is filled from the loglets (${token}).`];
-  const rivals = survivors.filter(({ engine, chosen }) => engine === 'etcd' && !chosen).length;
+    return [
+      `No survivor can be restored, so an empty ${engine === 'zookeeper' ? 'ensemble' : 'etcd'} is filled from the loglets (${token}).`,
+    ];
+  const rivals = survivors.filter((one) => one.engine === engine && !one.chosen).length;
   const best =
     rivals === 0
       ? 'The chosen survivor is the only usable one'
@@ -270,7 +274,9 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
     ...result.moved.flatMap(({ name, movedTo }) =>
       movedTo === undefined
         ? []
-        : [`The old data of ${name} is kept in ${movedTo}; never start etcd on it again.`],
+        : [
+            `The old data of ${name} is kept in ${movedTo}; never start ${plan.engine === 'zookeeper' ? 'ZooKeeper' : 'etcd'} on it again.`,
+          ],
     ),
   ].join('\n');
 }

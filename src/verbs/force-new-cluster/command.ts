@@ -95,6 +95,10 @@ function wantedMembers(
   if (wanted === undefined) return members.length;
   if (kind === 'file') throw usageError('--grow-to applies only to etcd; a file MetaStore has no members.');
   const growTo = Number(wanted);
+  if (kind === 'zookeeper' && growTo !== members.length)
+    throw usageError(
+      `A ZooKeeper ensemble keeps its configured ${members.length} members, so --grow-to cannot change their number.`,
+    );
   if (growTo <= members.length) return growTo;
   throw usageError(
     `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, but only ${members.length} are configured.`,

@@ -15,7 +15,7 @@ import type { MetaStore } from '../../log/MetaStore.ts';
 
 /** Everything that survives of the MetaStore, and all other evidence about the chains. */
 export interface Remains {
-  readonly engine: 'etcd' | 'file';
+  readonly engine: MetaStoreAdmin['kind'];
   readonly controlledBy: 'tool' | 'operator';
   readonly members: readonly MemberStatus[];
   /** The members of one cluster that can serve a linearizable read. Empty if the majority is lost. */
@@ -124,7 +124,7 @@ function registersFor(
  * affects only the keys of other etcd users. Returns `undefined` if no survivor can be restored.
  */
 function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | undefined {
-  const usable = survivors.filter(({ contents }) => contents?.engine === 'etcd' && contents.sound);
+  const usable = survivors.filter(({ contents }) => contents?.sound && contents.engine !== 'file');
   const chains = ({ contents }: FoundSurvivor) => contents?.chains ?? [];
   return usable.sort(
     (a, b) =>

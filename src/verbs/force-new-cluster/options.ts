@@ -6,7 +6,7 @@ export const forceNewCluster: readonly CommandSpec<App>[] = [
     path: 'force-new-cluster',
     summary: 'replace a MetaStore that has permanently lost its majority',
     description:
-      'Creates a new MetaStore from a copy of the best surviving member, completes it from the servers, and grows it to its full size. Old members cannot join it. Without --apply, it only prints the plan.',
+      'Creates a new MetaStore from a copy of the best surviving member, completes it from the servers, and grows it to its full size. Old members cannot take it over. Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr force-new-cluster --data-dir m2-copy --snapshot m1.db',
       'vlog-dr force-new-cluster --grow-to 3 --old-metastore-destroyed --apply',
@@ -14,7 +14,7 @@ export const forceNewCluster: readonly CommandSpec<App>[] = [
     options: [
       ['--data-dir <DIR>', 'the data directory of a dead member, or a copy of it; may be repeated', 'repeat'],
       ['--snapshot <FILE>', 'a file from `etcdctl snapshot save`; may be repeated', 'repeat'],
-      ['--grow-to <N>', '1, 3, 5 or 7 members (default: all members in the configuration)'],
+      ['--grow-to <N>', 'etcd: 1, 3, 5 or 7 members (default: all members in the configuration)'],
       ['--no-backup', 'do not read the repository'],
       ['--from-caches <FILE...>', 'chains cached by clients on other machines: files or directories'],
       ['--from-data-dir <DIR...>', 'data directories of dead LogServers; they are only read'],

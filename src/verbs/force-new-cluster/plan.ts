@@ -75,7 +75,7 @@ export function draftForceNewCluster(
     // The token is unique to this recovery, so any member that has it was created by this recovery.
     token: `${cluster.id}-${recoveryId}`,
     ...placement,
-    ...(engine === 'etcd' && { placement: assessPlacement(placed) }),
+    ...(engine !== 'file' && { placement: assessPlacement(placed) }),
     rebuild,
     needs,
     given,
@@ -151,7 +151,9 @@ function findProblems(plan: Body): string[] {
         : [],
     ),
     ...problemsOfMaking(plan, plan.given),
-    ...plan.members.filter(({ old }) => old).map(oldMember),
+    ...plan.members
+      .filter(({ old }) => old)
+      .map(plan.engine === 'zookeeper' ? oldZooKeeperMember : oldMember),
     ...missingMembers(plan),
   ];
 }
@@ -160,26 +162,34 @@ function oldMember({ name, clientUrl, clusterId = '?' }: ForceNewClusterPlan['me
   return `${name} at ${clientUrl} is an old member (etcd cluster ${clusterId}) that has come back. It cannot join, and the LogServers refuse its generation. Stop it: until then, clients that use it see an old chain.`;
 }
 
+function oldZooKeeperMember({ name, clientUrl }: ForceNewClusterPlan['members'][number]): string {
+  return `${name} at ${clientUrl} serves older data than the other members, and is not in their ensemble. Stop it, move its \`version-2\` directory aside, and start it with the \`server.N\` lines of the ensemble.`;
+}
+
 /**
  * Only reports unreachable members. If the cluster still has its majority, replacing one is routine etcd maintenance.
  */
-function missingMembers({ start, members, serving, additions }: Body): string[] {
+function missingMembers({ engine, start, members, serving, additions }: Body): string[] {
   if (start !== 'running') return [];
   const placed = new Set([...serving, ...additions].map(({ name }) => name));
   const silent = members.filter(({ state, name }) => state === 'silent' && !placed.has(name));
+  const replace =
+    engine === 'zookeeper' ? 'even if it has lost its data' : 'or replace it after `etcdctl member remove`';
   return silent.map(
     ({ name, clientUrl }) =>
-      `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, or replace it after \`etcdctl member remove\`.`,
+      `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, ${replace}.`,
   );
 }
 
-function listAssumptions({ rebuild, start, members }: Body): readonly string[] {
+function listAssumptions({ engine, rebuild, start, members }: Body): readonly string[] {
   if (start === 'running') return rebuild.assumptions;
   const silent = members.filter(({ state, ended }) => state === 'silent' && ended !== true);
   return listOf(
     ...rebuild.assumptions,
     silent.length > 0 &&
       `The unreachable members (${silent.map(({ name }) => name).join(', ')}) are really down, and not merely unreachable from this machine. If a majority is still running, no recovery is needed.`,
-    'You stop any member of the old etcd cluster that returns. The LogServers refuse its generation, but clients that do not know the new cluster would still read old chains from it.',
+    engine === 'zookeeper'
+      ? 'No majority of members is started with its old data. A single old member receives the new data when it joins, but an old majority could serve old chains, although the LogServers refuse its generation.'
+      : 'You stop any member of the old etcd cluster that returns. The LogServers refuse its generation, but clients that do not know the new cluster would still read old chains from it.',
   );
 }

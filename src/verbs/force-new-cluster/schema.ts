@@ -16,7 +16,7 @@ const survivorSchema = z.strictObject({
 export const forceNewClusterPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('force-new-cluster'),
-  engine: z.enum(['etcd', 'file']),
+  engine: z.enum(['etcd', 'zookeeper', 'file']),
   /**
    * The starting point for the registers: a survivor's copy, an empty store, or the members that are already serving.
    */

@@ -27,6 +27,7 @@ import {
   toleratedQuorumLoss,
 } from '../../core/placement/tolerance.ts';
 import type { Config } from '../../engines/config/config.ts';
+import { listZooKeeperMembers } from '../../engines/config/zookeeperMetaStore.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { askAll } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';
@@ -133,6 +134,12 @@ function membersOf({ metaStore }: Config): PlacedMember[] {
       return [{ id: metaStore.dir, exists }];
     case 'file-http':
       return [{ id: metaStore.url, exists }];
+    case 'zookeeper':
+      return listZooKeeperMembers(metaStore).map(({ name: id, location }) => ({
+        id,
+        exists,
+        ...(location && { location }),
+      }));
     case 'etcd':
       return metaStore.members === undefined
         ? metaStore.endpoints.map((id) => ({ id, exists }))

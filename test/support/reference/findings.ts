@@ -8,7 +8,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   RESTORE_UNFINISHED:
     'A restore to a restore point was interrupted. Run the same `restore --to` command again to resume it.',
   METASTORE_SPLIT:
-    "The MetaStore's endpoints belong to different etcd clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
+    "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
   CLUSTER_LOST: 'The MetaStore and all disks are empty, and the repository holds a restore point.',
   METASTORE_ACCESS_FAILED:
     "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. Do not rebuild it.",

@@ -64,7 +64,7 @@ test('rejects incomplete credentials, a password in a URL, an invalid prefix, an
   expect(problems(`{kind: etcd, endpoints: ['http://a:1'], password: x}`)).toEqual([
     'metaStore.password: no such key',
   ]);
-  expect(problems('{kind: zookeeper}')).toEqual(['metaStore.kind: file or etcd']);
+  expect(problems('{kind: consul}')).toEqual(['metaStore.kind: file, etcd or zookeeper']);
 });
 
 test('--metastore can name another etcd, and keeps the configured certificates and user', () => {
@@ -83,7 +83,8 @@ test('--metastore can name another etcd, and keeps the configured certificates a
     endpoints: ['http://x:1'],
     prefix: `/vlog-dr/${ID}`,
   });
-  const forms = '--metastore: http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, or a directory';
+  const forms =
+    '--metastore: http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, zk://HOST:PORT,HOST:PORT/PATH, or a directory';
   expect(problems('{kind: file, dir: d}', { metaStore: 'etcd+http://u@x:1' })).toEqual([forms]);
   const wrong = () => read('{kind: file, dir: d}', { metaStore: 'etcd+http://u:SECRET@x:1' });
   expect(wrong).toThrow(/…@x:1/);

@@ -12,15 +12,16 @@ export function isSplit({ members }: Members): boolean {
 
 /** Reports a split etcd cluster. Every engine that keeps its registers in etcd uses this check. */
 export function findSplit({
+  kind,
   members,
-}: Members): { readonly code: 'METASTORE_SPLIT'; readonly message: string }[] {
+}: Members & { readonly kind?: string }): { readonly code: 'METASTORE_SPLIT'; readonly message: string }[] {
   if (!isSplit({ members })) return [];
   const answering = members.filter(({ clusterId }) => clusterId !== undefined);
   const clusters = [...grouped(answering, ({ clusterId = '' }) => clusterId)].map(([id, group]) => {
     const names = listed(group.map((member) => `${member.id} (${member.endpoint})`));
     return `cluster ${id} has ${names}, at revision ${latestRevision(group)}`;
   });
-  const message = `The MetaStore's endpoints belong to ${clusters.length} different etcd clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, and vlog-dr writes to none of them. Decide which cluster is current. Then stop the members of the others, or remove their endpoints from every configuration.`;
+  const message = `The MetaStore's endpoints belong to ${clusters.length} different ${kind === 'zookeeper' ? 'ZooKeeper' : 'etcd'} clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, and vlog-dr writes to none of them. Decide which cluster is current. Then stop the members of the others, or remove their endpoints from every configuration.`;
   return [{ code: 'METASTORE_SPLIT', message }];
 }
 

@@ -1,4 +1,5 @@
 import { listed } from '../../logNames.ts';
+import { nextCommand } from '../../commandLine.ts';
 import { describeWaysForward, measureRegister } from '../../registerSize.ts';
 import type { ClusterState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
@@ -130,6 +131,16 @@ const metaStoreStale: Check = ({ logs, observation }) =>
 
 const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   if (observation.registerReadable || metaStore.accessFailure !== undefined) return [];
+  const running = metaStore.members.filter(({ state }) => state === 'ok').map(({ id }) => id);
+  const { length } = metaStore.members;
+  if (metaStore.kind === 'zookeeper' && running.length > 0 && 2 * running.length <= length)
+    return [
+      {
+        code: 'METASTORE_UNREACHABLE',
+        next: nextCommand('force-new-cluster'),
+        message: `The ZooKeeper ensemble has no quorum: of its ${length} members, only ${listed(running)} ${running.length === 1 ? 'answers' : 'answer'}. If the others can be started with their data, start them, and nothing is lost. Do not start them empty, because they could overwrite the surviving data. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+      },
+    ];
   const why = metaStore.problem === undefined ? '' : ` (${metaStore.problem})`;
   return [
     {

@@ -10,6 +10,7 @@ const VALID_MS = 1_000;
  * itself. Each client would write to whichever cluster it happened to ask.
  */
 export class SplitGuard {
+  readonly #product: string;
   readonly #endpoints: readonly string[];
   readonly #readClusterId: (endpoint: string) => Promise<string>;
   /** The last answer of each endpoint. An answer that misses the grace period still counts for the next check. */
@@ -17,7 +18,12 @@ export class SplitGuard {
   #check: Promise<void> | undefined;
   #validUntil = 0;
 
-  constructor(endpoints: readonly string[], readClusterId: (endpoint: string) => Promise<string>) {
+  constructor(
+    endpoints: readonly string[],
+    readClusterId: (endpoint: string) => Promise<string>,
+    product = 'etcd',
+  ) {
+    this.#product = product;
     this.#endpoints = endpoints;
     this.#readClusterId = readClusterId;
   }
@@ -35,7 +41,7 @@ export class SplitGuard {
     if (new Set(this.#clusterIds.values()).size <= 1) return;
     const found = [...this.#clusterIds].sort().map(([endpoint, id]) => `${endpoint} is in cluster ${id}`);
     throw new DrError('E_METASTORE_SPLIT', {
-      message: `The MetaStore's endpoints belong to different etcd clusters: ${found.join(', ')}. Nothing was written to any of them.`,
+      message: `The MetaStore's endpoints belong to different ${this.#product} clusters: ${found.join(', ')}. Nothing was written to any of them.`,
       context: { clusters: Object.fromEntries(this.#clusterIds) },
     });
   }

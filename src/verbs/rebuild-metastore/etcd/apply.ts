@@ -48,12 +48,13 @@ export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context
  * one at a time. If members are already serving, the registers are written to them directly.
  */
 export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
-  { start, first, additions }: NewMetaStore,
+  { engine, start, first, additions }: NewMetaStore,
   filling: Filling<Context, Registers, T>,
 ): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
   const isolated = new StepResult(
     isolatedSchema.extend({ value: filling.schema }) as z.ZodType<{ value: T; clusterId: string }>,
   );
+  const product = engine === 'zookeeper' ? 'ZooKeeper' : 'etcd';
   const opened = stepResult(startedMemberSchema);
   const added = additions.map((member) => ({ member, started: stepResult(startedMemberSchema) }));
   const servingWith = ({ made }: Context, count: number) => [
@@ -71,7 +72,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
         ? { inner: filling.steps, run: fillInPlace }
         : isolated.from({
             name: 'reconcile on loopback',
-            describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : 'Start an empty etcd'} as a new one-member cluster on private loopback ports, and run these steps against it:`,
+            describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : `Start an empty ${product}`} as a new one-member cluster on private loopback ports, and run these steps against it:`,
             inner: filling.steps,
             run: (context) =>
               context.admin.isolated(toNewCluster(context), (into) => filling.run(context, into)),
@@ -79,14 +80,17 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
       start !== 'running' &&
         opened.from({
           name: 'open to clients',
-          describe: `Stop any old etcd on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
+          describe: `Stop any old ${product} on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
           run: (context) =>
             context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
         }),
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
           name: `add ${member.name}`,
-          describe: `Add ${member.name} (${member.clientUrl}) as a non-voting member until it has caught up. Any old etcd there is stopped, and its data is moved aside.`,
+          describe:
+            engine === 'zookeeper'
+              ? `Stop any old ZooKeeper on ${member.name} (${member.clientUrl}), move its data aside, and start it with the new data.`
+              : `Add ${member.name} (${member.clientUrl}) as a non-voting member until it has caught up. Any old etcd there is stopped, and its data is moved aside.`,
           run: async (context) => {
             const stage = context.reporter.stage(`add ${member.name}`);
             const to = {
@@ -95,7 +99,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
               through: servingWith(context, index),
             };
             const result = await context.admin.add(member, to);
-            stage.done('serves');
+            stage.done(engine === 'zookeeper' ? 'started' : 'serves');
             return result;
           },
         }),

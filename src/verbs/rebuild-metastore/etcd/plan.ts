@@ -12,7 +12,7 @@ import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
 
 /** The existing members, the survivor from which the new cluster is created, and the target number of members. */
 interface Standing {
-  readonly engine: 'etcd' | 'file';
+  readonly engine: 'etcd' | 'zookeeper' | 'file';
   readonly members: readonly MemberStatus[];
   readonly serving: readonly MemberStatus[];
   readonly chosen: SurvivorSource | undefined;
@@ -122,7 +122,7 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): 
     ...made.survivors.flatMap(({ name, chosen, otherKeys }) =>
       chosen && otherKeys > 0
         ? [
-            `${otherKeys} keys of other applications in this etcd are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
+            `${otherKeys} keys of other applications in this ${made.engine === 'zookeeper' ? 'ensemble' : 'etcd'} are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
           ]
         : [],
     ),

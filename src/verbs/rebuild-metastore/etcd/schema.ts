@@ -25,7 +25,7 @@ export const survivorShape = {
   origin: z.enum(['member', 'data directory', 'snapshot']),
   name: z.string(),
   /** Absent if the survivor is unusable; `problems` gives the reason. */
-  engine: z.enum(['etcd', 'file']).exactOptional(),
+  engine: z.enum(['etcd', 'zookeeper', 'file']).exactOptional(),
   revision: z.string().exactOptional(),
   /**
    * The number of keys that belong to other users of the same etcd. They can be recovered only from the chosen
@@ -46,6 +46,8 @@ export type PlannedRemains = Frozen<z.infer<z.ZodObject<typeof survivorShape>>>;
 
 /** How a new MetaStore is created from the remains of the old one. Native and Restate plans share this part. */
 export interface NewMetaStore {
+  /** The default is etcd. */
+  readonly engine?: 'etcd' | 'zookeeper' | 'file';
   readonly start: 'survivor' | 'empty' | 'running';
   readonly token: string;
   readonly members: readonly PlannedMember[];

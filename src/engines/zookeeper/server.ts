@@ -16,13 +16,23 @@ export interface ZooKeeperPorts {
   readonly electionPort: number;
 }
 
+export interface ServerOptions {
+  /** Additional lines for the configuration file. */
+  readonly extraSettings?: readonly string[];
+  /** `jute.maxbuffer`. */
+  readonly maxBufferBytes?: number | undefined;
+  /** The default is true. A server that loads a copy of production data needs the JVM's own limit instead. */
+  readonly isHeapSmall?: boolean;
+}
+
+const MAIN_CLASS = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
+
 /** Debian's jar names its dependencies in its manifest, except for a logger. */
 const DEBIAN_JARS = ['/usr/share/java/zookeeper.jar', '/usr/share/java/slf4j-simple.jar'] as const;
 
 /** These options favour a fast start and a small footprint over peak throughput. */
 const JVM_OPTIONS = [
   '-Xms16m',
-  '-Xmx256m',
   '-XX:+UseSerialGC',
   '-XX:TieredStopAtLevel=1',
   '-XX:-UsePerfData',
@@ -67,15 +77,15 @@ async function findJars(home: string): Promise<string | undefined> {
 }
 
 /**
- * Writes the configuration of the member `index` of an ensemble into its data directory, and returns the arguments for
- * `java`. Existing data is kept. The server listens only on loopback.
+ * Writes the configuration of the member `index` of an ensemble to `<dataDir>.cfg`, and returns the arguments for `java`.
+ * Existing data is kept. The server listens only on loopback.
  */
 export async function prepareZooKeeperServer(
-  { classPath }: ZooKeeperInstallation,
+  installed: ZooKeeperInstallation,
   members: readonly ZooKeeperPorts[],
   index: number,
   dataDir: string,
-  extraSettings: readonly string[] = [],
+  options: ServerOptions = {},
 ): Promise<string[]> {
   const peers = members.map((one, at) => `server.${at + 1}=127.0.0.1:${one.peerPort}:${one.electionPort}`);
   const settings = [
@@ -92,11 +102,22 @@ export async function prepareZooKeeperServer(
     'preAllocSize=1024',
     'autopurge.purgeInterval=1',
     ...(members.length > 1 ? peers : []),
-    ...extraSettings,
+    ...(options.extraSettings ?? []),
   ];
-  const file = join(dataDir, 'zoo.cfg');
+  const file = `${dataDir}.cfg`;
   await makeDirectory(dataDir);
   await writeFile(join(dataDir, 'myid'), `${index + 1}\n`);
   await writeFile(file, `${settings.join('\n')}\n`);
-  return [...JVM_OPTIONS, '-cp', classPath, 'org.apache.zookeeper.server.quorum.QuorumPeerMain', file];
+  return javaArguments(installed, file, options);
+}
+
+/** Returns the arguments with which `java` runs a server. */
+export function javaArguments(
+  { classPath }: ZooKeeperInstallation,
+  configFile: string,
+  { maxBufferBytes, isHeapSmall = true }: ServerOptions,
+): string[] {
+  const limit = maxBufferBytes === undefined ? [] : [`-Djute.maxbuffer=${maxBufferBytes}`];
+  const heap = isHeapSmall ? ['-Xmx256m'] : [];
+  return [...JVM_OPTIONS, ...heap, ...limit, '-cp', classPath, MAIN_CLASS, configFile];
 }

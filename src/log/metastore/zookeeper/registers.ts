@@ -1,0 +1,171 @@
+import { randomBytes } from 'node:crypto';
+import type { Chain } from '../../../core/chain.ts';
+import {
+  decodeJson,
+  decodeRegister,
+  encodeRegister,
+  metaStoreIdentitySchema,
+} from '../../../core/codec/chain.ts';
+import { logIdSchema, toJson } from '../../../core/codec/common.ts';
+import { DrError, PortError, UnknownVersion } from '../../../core/errors.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
+import type { Operation } from '../../zookeeper/operations.ts';
+import type { ZooKeeperSession } from '../../zookeeper/session.ts';
+import { orDamaged } from '../sameCluster.ts';
+
+/** The layout (docs/formats.md, "The `zookeeper` MetaStore"). Paths are relative to the path of the URL. */
+export const PATHS = {
+  cluster: '/cluster',
+  logs: '/logs',
+  register: (logId: LogId): string => `/logs/${logId}`,
+  receipt: (logId: LogId, { name }: Receipt): string => `/logs/${logId}/${name}`,
+} as const;
+
+/**
+ * A child of a register. Each write creates one, with a name that is never used again. A receipt has three purposes:
+ *
+ * - While it exists, the register has not been deleted, because ZooKeeper deletes only znodes without children.
+ * - It tells a writer that got no reply whether its write was applied.
+ * - Once the write is known to be committed, the receipt gets a copy of the value. These copies are the history.
+ */
+export interface Receipt {
+  readonly name: string;
+  /** The version of the register's znode after the write. */
+  readonly version: number;
+}
+
+export interface Stored {
+  readonly text: string;
+  /** The version of the znode, which is unrelated to the version of the chain. */
+  readonly version: number;
+}
+
+/** ZooKeeper keeps all data in memory, so the history of a register is limited in both length and size. */
+const HISTORY = { values: 32, bytes: 512 * 1024 } as const;
+/** Limits the size of a write. A longer history shrinks over several writes. */
+const MAX_PRUNED = 8;
+
+/** Accesses the znodes of one cluster's registers. Reads are linearizable only after `session.sync()`. */
+export class ZooKeeperRegisters {
+  readonly session: ZooKeeperSession;
+  readonly #clusterId: ClusterId | undefined;
+
+  constructor(session: ZooKeeperSession, clusterId: ClusterId | undefined) {
+    this.session = session;
+    this.#clusterId = clusterId;
+  }
+
+  async read(logId: LogId): Promise<Stored | undefined> {
+    const found = await this.session.get(PATHS.register(logId));
+    return found && { text: found.data.toString(), version: found.stat.version };
+  }
+
+  /** Returns the receipts of a register, oldest first. */
+  async receipts(logId: LogId): Promise<Receipt[]> {
+    const names = (await this.session.children(PATHS.register(logId))) ?? [];
+    return names
+      .filter((name) => /^\d{10}-[\da-f]+$/.test(name))
+      .sort()
+      .map((name) => ({ name, version: Number(name.slice(0, 10)) }));
+  }
+
+  /** Returns the copy in a receipt, or `undefined` if it was not written yet, is damaged, or has been pruned. */
+  async readCopy(logId: LogId, receipt: Receipt): Promise<Chain | undefined> {
+    const found = await this.session.get(PATHS.receipt(logId, receipt));
+    return this.decodeIntact(logId, found?.data.toString() || undefined);
+  }
+
+  /** The caller must know that the write of this receipt is committed. */
+  async writeCopy(receipt: Receipt, chain: Chain): Promise<void> {
+    await this.session.set(PATHS.receipt(chain.logId, receipt), Buffer.from(encodeCopy(chain)));
+  }
+
+  /** Returns the operations that delete the receipts that a write of `chain` pushes out of the history. */
+  prune(receipts: readonly Receipt[], chain: Chain): Operation[] {
+    const retained = Math.min(HISTORY.values, Math.floor(HISTORY.bytes / encodeCopy(chain).length));
+    // The newest receipt always stays, because its copy is the last value that is known to be committed.
+    const outdated = receipts.slice(0, -Math.max(1, retained - 1)).slice(0, MAX_PRUNED);
+    return outdated.map((receipt) => ({ type: 'delete', path: PATHS.receipt(chain.logId, receipt) }));
+  }
+
+  async listLogs(): Promise<LogId[]> {
+    const names = (await this.session.children(PATHS.logs)) ?? [];
+    return names.sort().map((name) => {
+      const parsed = logIdSchema.safeParse(name);
+      if (parsed.success) return parsed.data;
+      throw new PortError('corrupt', {
+        subject: 'zookeeper list',
+        message: `${JSON.stringify(name)} in ${this.#describe(PATHS.logs)} is not a register, so another application is writing under this path. Nothing was changed`,
+      });
+    });
+  }
+
+  decode(logId: LogId, text: string | undefined): Chain | undefined {
+    if (text === undefined) return undefined;
+    const decoded = decodeRegister(logId, text);
+    const subject = `zookeeper register ${logId}`;
+    if (!decoded.ok && decoded.isUnknownVersion) throw new UnknownVersion(subject);
+    if (!decoded.ok)
+      throw new PortError('corrupt', {
+        subject,
+        message: `the value of ${this.#describe(PATHS.register(logId))} is damaged. ${decoded.problem} It was not used or changed`,
+      });
+    this.assertBelongs(decoded.value.clusterId);
+    return decoded.value;
+  }
+
+  /** Like `decode`, but treats a damaged value as absent. */
+  decodeIntact(logId: LogId, text: string | undefined): Chain | undefined {
+    try {
+      return this.decode(logId, text);
+    } catch (error) {
+      return orDamaged(error);
+    }
+  }
+
+  /** Throws if the registers belong to another cluster. Returns false if they have no owner yet. */
+  async checkOwner(asked = this.#clusterId): Promise<boolean> {
+    const found = await this.session.get(PATHS.cluster);
+    if (found === undefined) return false;
+    const owner = decodeJson(metaStoreIdentitySchema, found.data.toString());
+    if (!owner.ok)
+      throw new PortError('corrupt', {
+        subject: 'zookeeper',
+        message: `${this.#describe(PATHS.cluster)} is damaged. ${owner.problem} The registers were not touched`,
+      });
+    this.assertBelongs(owner.value.clusterId, asked);
+    return true;
+  }
+
+  /** Creates the parent of the registers, and records their owner unless they have one. It is idempotent. */
+  async claim(clusterId: ClusterId): Promise<void> {
+    await this.session.ensurePath(PATHS.logs);
+    await this.session.create(PATHS.cluster, Buffer.from(toJson({ schemaVersion: 1, clusterId })));
+  }
+
+  assertBelongs(held: ClusterId, asked = this.#clusterId): void {
+    if (asked === undefined || held === asked) return;
+    throw new DrError('E_WRONG_CLUSTER', {
+      message: `The registers under ${this.#describe(PATHS.logs)} in ZooKeeper belong to cluster ${held}, not to ${asked}. Nothing was written.`,
+      hint: 'Check the path in `metaStore.url`, and `cluster.id`.',
+      context: { held, asked },
+    });
+  }
+
+  #describe(path: string): string {
+    return this.session.address.root + path;
+  }
+}
+
+export function newReceipt(version: number): Receipt {
+  return { name: `${String(version).padStart(10, '0')}-${randomBytes(12).toString('hex')}`, version };
+}
+
+const copies = new WeakMap<Chain, string>();
+
+/** A copy always has the compact form. */
+function encodeCopy(chain: Chain): string {
+  const text = copies.get(chain) ?? encodeRegister(chain.logId, chain, 0);
+  copies.set(chain, text);
+  return text;
+}
