@@ -29,7 +29,7 @@ function logServers({ logServers }: Config): Asked[] {
 }
 
 function metaStores({ metaStore, cluster, timeouts }: Config): Asked[] {
-  // ZooKeeper's client port does not tell the time.
+  // ZooKeeper's client port does not report the time.
   if (metaStore.kind === 'file' || metaStore.kind === 'zookeeper') return [];
   if (metaStore.kind === 'file-http') return [{ of: 'the MetaStore', url: metaStore.url }];
   const context = { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs };

@@ -33,6 +33,7 @@ export async function openMetaStoreAdmin(config: Config, context: Context): Prom
       ...context,
       config: metaStore,
       driver,
+      logletUrl: config.zookeeper?.url,
       workDir: join(config.stateDir, 'force-new-cluster'),
     });
   }

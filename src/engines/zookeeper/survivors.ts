@@ -10,6 +10,7 @@ import {
 } from '../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
 import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../log/zookeeper/address.ts';
 import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
+import { ROOT as STORE_ROOT } from '../../log/zookeeper/store/znodes.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { exists } from '../../system/durableFile.ts';
 import { chainsIn } from '../etcd/options.ts';
@@ -92,6 +93,24 @@ async function countOtherZnodes(session: ZooKeeperSession, root: string): Promis
     count += level.filter((path) => !root.startsWith(`${path}/`)).length;
   }
   return count;
+}
+
+/**
+ * Checks whether a copy also holds the store of the ZooKeeper loglets. Such a copy must not seed a new ensemble: it may
+ * lack acknowledged entries, seals and fences, and would still answer under the identity of the complete store.
+ */
+export async function holdsLoglets(
+  options: ZooKeeperMetaStoreOptions,
+  logletUrl: string | undefined,
+): Promise<boolean> {
+  if (logletUrl === undefined) return false;
+  const address = { ...parseZooKeeperUrl(options.url), root: parseZooKeeperUrl(logletUrl).root };
+  const session = new ZooKeeperSession({ ...options, url: formatZooKeeperUrl(address) });
+  try {
+    return (await attempt(() => session.stat(STORE_ROOT), 'denied')) !== undefined;
+  } finally {
+    await session.close();
+  }
 }
 
 export function unreadableMember(name: string): PortError {

@@ -31,6 +31,7 @@ import { LocalControl, type MemberControl, OperatorControl, type Run } from './m
 import { type PrivateServer, withPrivateServer } from './privateServer.ts';
 import {
   copyDataDirectory,
+  holdsLoglets,
   optionsForCopy,
   readContents,
   revertUnconfirmed,
@@ -40,19 +41,23 @@ import {
 export interface ZooKeeperAdminOptions {
   readonly config: ZooKeeperMetaStoreConfig;
   readonly driver: ZooKeeperMetaStoreOptions;
+  /** The URL of the ensemble for ZooKeeper loglets, which may be the same ensemble. */
+  readonly logletUrl?: string | undefined;
   /** The directory for the copies and seeds of all runs. */
   readonly workDir: string;
   readonly clock: Clock;
   readonly reporter: Reporter;
 }
 
-/** This znode holds the token of the recovery that created the ensemble. It stands in for a cluster id. */
+/** This znode holds the token of the recovery that created the ensemble. It serves as a cluster id. */
 const TOKEN_PATH = '/ensemble';
 const ELECTION = { forMs: 10_000, everyMs: 200 };
 /** This marker file shows that the run's ensemble has served. From then on, the members' data is newer than the seed. */
 const OPENED = 'opened';
 /** A private server that has just started may need longer than a production ensemble. */
 const COPY_TIMEOUT_MS = 30_000;
+const HOLDS_LOGLETS =
+  'It also holds ZooKeeper loglets, and may lack their latest entries and seals. Its chains are used as evidence, but it is not restored.';
 
 /**
  * Replaces a ZooKeeper ensemble that has lost its quorum. The registers are rebuilt in a private standalone server, on
@@ -148,7 +153,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       return await this.#withServer(scratch, async (options, { zxid }) => {
         const reverted = await revertUnconfirmed(options);
         const contents = await readContents(options, zxid);
-        return { ...contents, problems: [...reverted, ...contents.problems] };
+        const problems = [...reverted, ...contents.problems];
+        if (!(await holdsLoglets(options, this.#options.logletUrl))) return { ...contents, problems };
+        return { ...contents, sound: false, problems: [...problems, HOLDS_LOGLETS] };
       });
     } finally {
       await rm(scratch, { recursive: true, force: true });

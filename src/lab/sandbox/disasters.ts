@@ -147,7 +147,7 @@ function assertFileStore({ state }: Sandbox): void {
     message: 'Only a `file` MetaStore can be copied this way. Nothing was done.',
     hint:
       state.metaStore.kind === 'zookeeper'
-        ? 'For ZooKeeper, copy the data directory of a stopped member, and pass the copy to `vlog-dr force-new-cluster --data-dir`.'
+        ? 'For ZooKeeper, copy the data directory of a stopped member, and pass the copy to `vlog-dr force-new-cluster --data-dir DIR`.'
         : 'For etcd, run `etcdctl snapshot save copy.db`, and then `vlog-dr force-new-cluster --snapshot copy.db`.',
   });
 }

@@ -155,7 +155,18 @@ function findProblems(plan: Body): string[] {
       .filter(({ old }) => old)
       .map(plan.engine === 'zookeeper' ? oldZooKeeperMember : oldMember),
     ...missingMembers(plan),
+    ...abandonedZnodes(plan),
   ];
+}
+
+function abandonedZnodes({ engine, start, survivors }: Body): string[] {
+  if (engine !== 'zookeeper' || start !== 'empty') return [];
+  return survivors
+    .filter(({ otherKeys }) => otherKeys > 0)
+    .map(
+      ({ name, otherKeys }) =>
+        `${name} holds ${otherKeys} znodes outside the MetaStore's path. The new ensemble starts without them.`,
+    );
 }
 
 function oldMember({ name, clientUrl, clusterId = '?' }: ForceNewClusterPlan['members'][number]): string {

@@ -1,9 +1,11 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cp, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { CliSandbox, runCli, startCli } from '../../support/cli.ts';
+import { BIN } from '../../../src/system/machine.ts';
+import { CliSandbox, runCli } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';
 
 interface Assessed {
@@ -31,7 +33,8 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
     await sandbox.killMember('m1');
     await load();
     await sandbox.must(0, 'sandbox', 'kill', 'm2', 'm3');
-    for (const id of ['m2', 'm3']) await cp(sandbox.file('metastore', id), sandbox.file(`old-${id}`), { recursive: true });
+    for (const id of ['m2', 'm3'])
+      await cp(sandbox.file('metastore', id), sandbox.file(`old-${id}`), { recursive: true });
     await sandbox.must(0, 'sandbox', 'wipe', 'm2', 'm3');
     await sandbox.must(0, 'sandbox', 'start', 'm1');
 
@@ -79,23 +82,57 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
     for (const member of config.metaStore.members) member.dataDir = sandbox.file(member.dataDir);
     await writeFile(sandbox.file('remote.yaml'), stringify(config));
     await cp(sandbox.file('metastore', 'm1'), sandbox.file('m1-copy'), { recursive: true });
-    const command = ['force-new-cluster', '--config', sandbox.file('remote.yaml'), '--data-dir', sandbox.file('m1-copy')];
+    const command = [
+      'force-new-cluster',
+      '--config',
+      sandbox.file('remote.yaml'),
+      '--data-dir',
+      sandbox.file('m1-copy'),
+    ];
     expect((await runCli([...command, '--apply', '--yes'])).code).toBe(4);
 
-    const running = startCli([...command, '--apply', '--yes', '--old-metastore-destroyed']);
+    const running = spawn(process.execPath, [
+      BIN,
+      ...command,
+      '--apply',
+      '--yes',
+      '--old-metastore-destroyed',
+    ]);
+    onTestFinished(() => void running.kill());
+    const ended = once(running, 'exit');
+    let printed = '';
+    running.stdout.resume();
+    running.stderr.on('data', (chunk) => {
+      printed += chunk;
+    });
     for (const id of ['m1', 'm2', 'm3']) {
-      const instructions = new RegExp(`On the host of ${id}\\b[^]*?copy the directory\\s+(\\S+)[^]*?stop zookeeper([^]*?)systemctl start`);
-      await expect.poll(() => running.stderr(), { timeout: 300_000 }).toMatch(instructions);
-      const [, seed = '', script = ''] = instructions.exec(running.stderr()) ?? [];
+      const instructions = new RegExp(
+        `On the host of ${id}\\b[^]*?copy the directory\\s+(\\S+)[^]*?stop zookeeper([^]*?)systemctl start`,
+      );
+      await expect.poll(() => printed, { timeout: 300_000 }).toMatch(instructions);
+      const [, seed = '', script = ''] = instructions.exec(printed) ?? [];
       await rm(sandbox.file('recovered'), { recursive: true, force: true });
       await cp(seed, sandbox.file('recovered'), { recursive: true });
       await mkdir(sandbox.file('metastore', id), { recursive: true });
       await promisify(execFile)('sh', ['-ec', script], { cwd: sandbox.dir });
       await sandbox.must(0, 'sandbox', 'start', id);
     }
-    expect((await running.ended).code).toBe(0);
+    expect(await ended).toEqual([0, null]);
     expect(await readdir(sandbox.file('metastore', 'm1'))).toContainEqual(expect.stringMatching(/\.old$/));
     await load();
     await verify();
+  });
+
+  test('does not restore a survivor that also holds ZooKeeper loglets', async () => {
+    const config = parse(await sandbox.text('vlog-dr.yaml'));
+    await writeFile(
+      sandbox.file('vlog-dr.yaml'),
+      stringify({ ...config, zookeeper: { url: config.metaStore.url } }),
+    );
+    await sandbox.must(0, 'reconfigure', '1', '--kind', 'zookeeper', '--apply', '--yes');
+    await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
+    const { stdout } = await sandbox.run(['force-new-cluster', '--json']);
+    expect(stdout).toContain('It also holds ZooKeeper loglets');
+    expect(stdout).toMatch(/"start": ?"empty"/);
   });
 });

@@ -1,5 +1,5 @@
-import { listed } from '../../logNames.ts';
 import { nextCommand } from '../../commandLine.ts';
+import { listed } from '../../logNames.ts';
 import { describeWaysForward, measureRegister } from '../../registerSize.ts';
 import type { ClusterState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';

@@ -36,8 +36,10 @@ function describeMember(server: ZooKeeperServer, status: ServerStatus, othersSer
     case 'unreachable':
       return { ...member, state: 'unreachable', detail: status.reason };
     case 'noQuorum':
- // If the others serve, this member is cut off from them. Otherwise it is a survivor.
- return { ...member, state: othersServe ? 'unreachable' : 'ok',
+      // If the others serve, this member is cut off from them. Otherwise it is a survivor.
+      return {
+        ...member,
+        state: othersServe ? 'unreachable' : 'ok',
         detail: 'it is running, but has no quorum and refuses clients',
       };
     case 'undisclosed':

@@ -25,7 +25,7 @@ export const PATHS = {
  * A child of a register. Each write creates one, with a name that is never used again. A receipt has three purposes:
  *
  * - While it exists, the register has not been deleted, because ZooKeeper deletes only znodes without children.
- * - It tells a writer that got no reply whether its write was applied.
+ * - It shows whether a write that got no reply was applied.
  * - Once the write is known to be committed, the receipt gets a copy of the value. These copies are the history.
  */
 export interface Receipt {

@@ -39,7 +39,7 @@ export interface StoredLoglet extends Versioned<LogletRecord> {
 /** Identifies the entries of one loglet. A copy number is never reused. */
 export type CopyRef = Pick<LogletRecord, 'logId' | 'logletId' | 'copy'>;
 
-const ROOT = '/store';
+export const ROOT = '/store';
 const rootSchema = z.strictObject({ storeId: storeIdSchema });
 
 /**
