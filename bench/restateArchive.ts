@@ -1,231 +1,199 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
-import { Agent, request } from 'node:http';
+import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SandboxStatus } from '../src/lab/sandbox/results.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';
-import type { FollowEvent } from '../src/verbs/backup/follow/status.ts';
-import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
-import { statisticsOf } from './harness/measure.ts';
-import { BIN, vlogDr } from './harness/programs.ts';
+import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
+import { type Measured, statisticsOf } from './harness/measure.ts';
+import { listDescendants, readCpuMs, readPeakMegabytes } from './harness/processUsage.ts';
+import { vlogDr } from './harness/programs.ts';
+import { RestateCalls } from './harness/restateCalls.ts';
+import { RestateFollower } from './harness/restateFollower.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
 const GOAL = { lagMs: 1_000, latency: 1.05, megabytes: 300, callsPerSecond: 1_000 };
-/**
- * The fixed-rate load runs at this fraction of the maximum rate, because latency at saturation measures only queueing.
- */
+const WARM_UP_MS = 8_000;
+const LAG_MS = 30_000;
+/** Latency is compared at this fraction of the sustained rate, because latency at saturation measures only queueing. */
 const UTILIZATION = 0.5;
-const ROUNDS = 3;
-const ROUND_MS = 6_000;
+const PAIRS = 16;
+const INTERVAL_MS = 2_000;
+/** After a pause, the follower needs this long to archive the records of the pause. That work is not steady state. */
+const SETTLE_MS = 800;
 /** The backlog is ten times the usual size of the untrimmed logs, which is assumed to be 30 MiB. */
 const BACKLOG_MIB = 300;
-const PAYLOAD = JSON.stringify('x'.repeat(64 * 1024));
+const PAYLOAD_BYTES = 64 * 1024;
+
+interface Running {
+  readonly calls: RestateCalls;
+  readonly follower: RestateFollower;
+  readonly nodePids: readonly number[];
+  readonly s3Pids: readonly number[];
+}
 
 /**
  * Measures the record archive of a three-node Restate cluster: the archive's lag, its effect on call latency, and the
- * follower's memory use while it works through a backlog.
+ * follower's memory use. The nodes, the service, the callers, the follower and the S3 server share this machine.
  */
 export const restateArchive: Benchmark = {
   name: 'restate-archive',
   async run(setting) {
     if (setting.quick) return { lines: [], notes: ['The Restate archive is measured only without --quick.'] };
     const missing = s3Missing();
-    const s3 = missing.length > 0 ? undefined : await startS3(setting);
+    const others = listDescendants(process.pid);
     const repository =
-      s3 === undefined
-        ? ['--repo', `file://${setting.dir}/repo`]
-        : ['--repo', `s3://${s3.bucket}/dr`, '--repo-endpoint', s3.endpoint, '--repo-region', s3.region];
+      missing.length > 0 ? ['--repo', `file://${setting.dir}/repo`] : (await startS3(setting)).flags;
+    const s3Pids = listDescendants(process.pid).filter((pid) => !others.includes(pid));
     const dir = join(setting.dir, 'cluster');
     setting.defer(() => vlogDr(['sandbox', 'down', '--dir', dir, '--delete'], { mayFail: true }));
     const up = ['sandbox', 'up', '--driver', 'restate', '--logs', '4', '--dir', dir, ...repository, '--json'];
-    const { restate } = JSON.parse((await vlogDr(up)).stdout) as SandboxStatus;
-    const calls = new Calls(restate?.ingress ?? []);
+    const { restate, logServers, config } = JSON.parse((await vlogDr(up)).stdout) as SandboxStatus;
+    const calls = new RestateCalls(restate?.ingress ?? []);
     setting.defer(async () => calls.close());
-    const start = (): Promise<Follower> => Follower.start(setting, join(dir, 'vlog-dr.yaml'));
-    const lines = [
-      ...(await measureUnderLoad(setting, calls, start)),
-      await measureBacklog(setting, calls, start),
-    ];
-    return { lines, missing };
+    // An ingress answers 404 until its node has learned of the deployment.
+    await retry(
+      systemClock,
+      { forMs: 60_000, everyMs: 1_000 },
+      () => calls.send(6),
+      () => true,
+    );
+    const follower = await RestateFollower.start(setting, config);
+    const running = { calls, follower, s3Pids, nodePids: logServers.flatMap(({ pid }) => pid ?? []) };
+    const lag = await measureLag(setting, running);
+    const latency = await measureLatency(setting, running, Math.round(UTILIZATION * lag.rate));
+    const steady = await describeMemory('under load', follower);
+    await follower.stop();
+    const backlog = await measureBacklog(setting, calls, config);
+    return {
+      lines: [lag.line, ...latency.lines, steady, backlog],
+      notes: [lag.note, ...(latency.notes ?? [])],
+      missing,
+    };
   },
 };
 
-async function measureUnderLoad(
+async function measureLag(
   { say }: Setting,
-  calls: Calls,
-  start: () => Promise<Follower>,
-): Promise<Line[]> {
-  // An ingress answers 404 until its node has learned of the deployment.
-  await retry(
-    systemClock,
-    { forMs: 60_000, everyMs: 1_000 },
-    () => calls.saturate(6),
-    () => true,
-  );
-  await calls.saturate(300);
-  const rate = Math.min(GOAL.callsPerSecond, Math.round(UTILIZATION * (await calls.saturate(1_000))));
-  const [alone, followed, lags]: [number[], number[], number[]] = [[], [], []];
-  for (let round = 1; round <= ROUNDS; round += 1) {
-    say(`${rate} calls/s, round ${round}`);
-    alone.push(...(await calls.pace(rate)));
-    const follower = await start();
-    const sampling = follower.sampleLag(ROUND_MS);
-    followed.push(...(await calls.pace(rate)));
-    lags.push(...(await sampling));
-    await follower.stop();
-  }
-  const [lag, ours, measured] = [
-    await statisticsOf(lags),
-    await statisticsOf(followed),
-    await statisticsOf(alone),
-  ];
-  const ratio = ours.median / measured.median;
-  return [
-    {
-      what: `archive lag at ${rate} calls/s`,
-      ours: lag,
-      goal: { says: 'p99 ≤ 1 s', met: lag.p99 <= GOAL.lagMs },
-    },
-    {
-      what: `call latency at ${rate} calls/s`,
-      ours,
-      peer: { name: 'without the follower', measured },
-      ratio,
-      goal: { says: `≤ ${GOAL.latency} ×`, met: ratio <= GOAL.latency },
-    },
-  ];
-}
-
-async function measureBacklog(setting: Setting, calls: Calls, start: () => Promise<Follower>): Promise<Line> {
-  const sizeMib = setting.sizeMib ?? BACKLOG_MIB;
-  setting.say(`writing a backlog of ${sizeMib} MiB`);
-  await calls.saturate(Math.ceil((sizeMib * 1024 * 1024) / PAYLOAD.length), PAYLOAD);
-  const follower = await start();
-  const peak = await follower.peakMegabytes();
-  await follower.stop();
+  { calls, follower }: Running,
+): Promise<{ line: Line; note: string; rate: number }> {
+  say(`lag at up to ${GOAL.callsPerSecond} calls/s`);
+  await calls.sustain(GOAL.callsPerSecond, WARM_UP_MS);
+  const [rate, samples] = await Promise.all([
+    calls.sustain(GOAL.callsPerSecond, LAG_MS),
+    follower.sampleLag(LAG_MS),
+  ]);
+  const ours = await statisticsOf(samples);
+  const goal = { says: 'p99 ≤ 1 s', met: ours.p99 <= GOAL.lagMs };
   return {
-    what: `follower's peak memory, backlog of ${sizeMib} MiB`,
-    ours: await statisticsOf([peak], 'MB'),
-    goal: { says: `≤ ${GOAL.megabytes} MB`, met: peak <= GOAL.megabytes },
+    line: { what: `archive lag at ${Math.round(rate)} calls/s`, ours, goal },
+    note: `The lag's p99 is ${Math.round(ours.p99)} ms, from ${samples.length} samples.`,
+    rate,
   };
 }
 
-/** Calls the sandbox's counters through all ingresses. */
-class Calls {
-  readonly #origins: readonly string[];
-  readonly #agent = new Agent({ keepAlive: true });
-  #count = 0;
-
-  constructor(origins: readonly string[]) {
-    this.#origins = origins;
-  }
-
-  /** Makes `total` calls as fast as possible, and returns the number of calls per second. */
-  async saturate(total: number, body?: string): Promise<number> {
-    const [began, last] = [performance.now(), this.#count + total];
-    const client = async (): Promise<void> => {
-      while (this.#count < last) await this.#call(body);
-    };
-    await Promise.all(Array.from({ length: 32 }, client));
-    return (1_000 * total) / (performance.now() - began);
-  }
-
-  /** Starts calls at a fixed rate for one round, and returns their latencies. */
-  async pace(rate: number): Promise<number[]> {
-    const began = performance.now();
-    const started: Promise<number>[] = [];
-    for (let elapsed = 0; elapsed < ROUND_MS; elapsed = performance.now() - began) {
-      while (started.length < (elapsed * rate) / 1_000) {
-        const call = this.#call();
-        // The call is awaited below. This prevents an unhandled rejection until then.
-        call.catch(() => undefined);
-        started.push(call);
-      }
-      await sleep(2);
-    }
-    return await Promise.all(started);
-  }
-
-  close(): void {
-    this.#agent.destroy();
-  }
-
-  #call(body?: string): Promise<number> {
-    this.#count += 1;
-    const url = new URL(
-      `/counter/c${this.#count % 997}/add`,
-      this.#origins[this.#count % this.#origins.length],
-    );
-    const headers = body === undefined ? {} : { 'content-type': 'application/json' };
-    const began = performance.now();
-    return new Promise((resolve, reject) => {
-      const sent = request(url, { method: 'POST', agent: this.#agent, headers }, (response) => {
-        response.resume().on('end', () => {
-          if (response.statusCode === 200) resolve(performance.now() - began);
-          else reject(new Error(`${url} answered ${response.statusCode}`));
-        });
-      });
-      sent.on('error', reject).end(body);
-    });
-  }
+/** One interval of the fixed-rate load. CPU use is in milliseconds per second. */
+interface Interval {
+  readonly from: number;
+  readonly to: number;
+  readonly cpu: Readonly<Record<'follower' | 'nodes' | 's3', number>>;
 }
 
-class Follower {
-  readonly #child: ChildProcess;
-  readonly #metrics: string;
-
-  private constructor(child: ChildProcess, metrics: string) {
-    this.#child = child;
-    this.#metrics = metrics;
+/**
+ * Pauses and resumes the follower during one continuous load. The ratio is the median over pairs of adjacent intervals,
+ * so neither a slow drift of the machine nor a few disturbed intervals decide it.
+ */
+async function measureLatency({ say }: Setting, running: Running, rate: number): Promise<Outcome> {
+  say(`latency at ${rate} calls/s, ${PAIRS} pairs of intervals`);
+  const answers: { startedAt: number; latencyMs: number }[] = [];
+  const done = new AbortController();
+  const [{ alone, followed }] = await Promise.all([
+    alternate(running).finally(() => done.abort()),
+    running.calls.pace(rate, done.signal, (startedAt, latencyMs) => answers.push({ startedAt, latencyMs })),
+  ]);
+  const summarize = (intervals: readonly Interval[]): Promise<Measured> =>
+    statisticsOf(
+      answers
+        .filter(({ startedAt }) => intervals.some(({ from, to }) => from <= startedAt && startedAt < to))
+        .map(({ latencyMs }) => latencyMs),
+    );
+  const ratios: number[] = [];
+  for (const [index, interval] of followed.entries()) {
+    const [ours, peer] = [await summarize([interval]), await summarize(alone.slice(index, index + 1))];
+    ratios.push(ours.median / peer.median);
   }
+  const { median: ratio } = await statisticsOf(ratios);
+  const [ours, measured] = [await summarize(followed), await summarize(alone)];
+  const cpu = (intervals: readonly Interval[], of: keyof Interval['cpu']): Promise<Measured> =>
+    statisticsOf(
+      intervals.map((interval) => interval.cpu[of]),
+      'ms/s',
+    );
+  const name = 'follower paused';
+  const compareCpu = async (what: string, of: keyof Interval['cpu']): Promise<Line> => ({
+    what,
+    ours: await cpu(followed, of),
+    peer: { name, measured: await cpu(alone, of) },
+  });
+  const goal = { says: `≤ ${GOAL.latency} ×`, met: ratio <= GOAL.latency };
+  const sorted = ratios.toSorted((a, b) => a - b).map((one) => one.toFixed(2));
+  return {
+    lines: [
+      { what: `call latency at ${rate} calls/s`, ours, peer: { name, measured }, ratio, goal },
+      { what: 'CPU of the follower at that rate', ours: await cpu(followed, 'follower') },
+      await compareCpu('CPU of the three nodes', 'nodes'),
+      ...(running.s3Pids.length > 0 ? [await compareCpu('CPU of the S3 server', 's3')] : []),
+    ],
+    notes: [
+      `The middle half of the ${PAIRS} latency ratios lies between ${sorted[PAIRS / 4]} and ${sorted.at(-1 - PAIRS / 4)}. The calls' p99 is ${ours.p99.toFixed(1)} ms, and ${measured.p99.toFixed(1)} ms with the follower paused.`,
+    ],
+  };
+}
 
-  /** Resolves when the follower has caught up with the logs. */
-  static async start({ defer }: Setting, config: string): Promise<Follower> {
-    const args = [BIN, 'backup', '--follow', '--data', '--json', '--metrics-port', '0', '--config', config];
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-    defer(async () => child.kill('SIGKILL'));
-    const [line] = await once(createInterface(child.stdout), 'line');
-    const { metrics } = JSON.parse(line as string) as Extract<FollowEvent, { event: 'started' }>;
-    const follower = new Follower(child, metrics ?? '');
-    const deadline = performance.now() + 300_000;
-    while ((await follower.#read('backed_up')) !== 1 || (await follower.#read('archive_lag_seconds')) > 1) {
-      if (performance.now() > deadline) throw new Error('the follower did not catch up');
-      await sleep(250);
-    }
-    return follower;
+async function alternate(running: Running): Promise<{ alone: Interval[]; followed: Interval[] }> {
+  const [alone, followed]: [Interval[], Interval[]] = [[], []];
+  await sleep(SETTLE_MS);
+  for (let pair = 0; pair < PAIRS; pair += 1) {
+    followed.push(await observeInterval(running));
+    running.follower.pause();
+    alone.push(await observeInterval(running));
+    running.follower.resume();
+    await sleep(SETTLE_MS);
   }
+  return { alone, followed };
+}
 
-  /**
-   * Samples the archive lag: the time since the newest moment that is completely archived. A disaster would lose the
-   * records of that interval. The first second is skipped, because an idle archive advances only every five seconds.
-   */
-  async sampleLag(forMs: number): Promise<number[]> {
-    const [samples, until] = [[] as number[], performance.now() + forMs];
-    await sleep(1_000);
-    while (performance.now() < until) {
-      samples.push(1_000 * (await this.#read('archive_lag_seconds')));
-      await sleep(130);
-    }
-    return samples;
-  }
+async function observeInterval({ follower, nodePids, s3Pids }: Running): Promise<Interval> {
+  const readCpu = (): Interval['cpu'] => ({
+    follower: readCpuMs([follower.pid]),
+    nodes: readCpuMs(nodePids),
+    s3: readCpuMs(s3Pids),
+  });
+  const [before, from] = [readCpu(), performance.now()];
+  await sleep(INTERVAL_MS);
+  const [after, to] = [readCpu(), performance.now()];
+  const used = (of: keyof Interval['cpu']): number => (1_000 * (after[of] - before[of])) / (to - from);
+  return { from, to, cpu: { follower: used('follower'), nodes: used('nodes'), s3: used('s3') } };
+}
 
-  async peakMegabytes(): Promise<number> {
-    const status = await readFile(`/proc/${this.#child.pid}/status`, 'utf8');
-    return (Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) * 1024) / 1e6;
-  }
+async function measureBacklog(setting: Setting, calls: RestateCalls, config: string): Promise<Line> {
+  const sizeMib = setting.sizeMib ?? BACKLOG_MIB;
+  setting.say(`writing a backlog of ${sizeMib} MiB`);
+  // The arguments are random, so that compression does not make the follower's objects unrealistically small.
+  const makeBody = (): string => JSON.stringify(randomBytes(PAYLOAD_BYTES / 2).toString('hex'));
+  await calls.send(Math.ceil((sizeMib * 1024 * 1024) / PAYLOAD_BYTES), makeBody);
+  setting.say('archiving the backlog');
+  const follower = await RestateFollower.start(setting, config);
+  const line = await describeMemory(`backlog of ${sizeMib} MiB`, follower);
+  await follower.stop();
+  return line;
+}
 
-  async stop(): Promise<void> {
-    const closed = once(this.#child, 'close');
-    this.#child.kill('SIGTERM');
-    await closed;
-  }
-
-  async #read(name: string): Promise<number> {
-    const text = await (await fetch(new URL('/metrics', this.#metrics))).text();
-    return Number(new RegExp(`^vlog_dr_${name} (\\S+)$`, 'm').exec(text)?.[1]);
-  }
+async function describeMemory(situation: string, { pid }: RestateFollower): Promise<Line> {
+  const peak = readPeakMegabytes(pid);
+  return {
+    what: `follower's peak memory, ${situation}`,
+    ours: await statisticsOf([peak], 'MB'),
+    goal: { says: `≤ ${GOAL.megabytes} MB`, met: peak <= GOAL.megabytes },
+  };
 }

@@ -1,0 +1,83 @@
+import { Agent, request } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const CLIENTS = 32;
+const COUNTERS = 997;
+
+/** Calls the counters of a Restate sandbox through all ingresses. */
+export class RestateCalls {
+  readonly #origins: readonly string[];
+  readonly #agent = new Agent({ keepAlive: true });
+  #count = 0;
+
+  constructor(origins: readonly string[]) {
+    this.#origins = origins;
+  }
+
+  /** Makes `total` calls as fast as possible. */
+  async send(total: number, makeBody?: () => string): Promise<void> {
+    const last = this.#count + total;
+    await this.#runClients(async () => {
+      while (this.#count < last) await this.#call(makeBody?.());
+    });
+  }
+
+  /** Makes calls at `rate`, or as fast as the cluster answers if that is slower. Returns the achieved calls per second. */
+  async sustain(rate: number, forMs: number): Promise<number> {
+    const began = performance.now();
+    let started = 0;
+    await this.#runClients(async () => {
+      while (performance.now() - began < forMs) {
+        const waitMs = began + (1_000 * started++) / rate - performance.now();
+        if (waitMs > 0) await sleep(waitMs);
+        await this.#call();
+      }
+    });
+    return (1_000 * started) / (performance.now() - began);
+  }
+
+  /** Starts calls at a fixed rate, however slowly they are answered, until `signal` aborts. */
+  async pace(
+    rate: number,
+    signal: AbortSignal,
+    onAnswer: (startedAt: number, latencyMs: number) => void,
+  ): Promise<void> {
+    const began = performance.now();
+    const calls: Promise<void>[] = [];
+    while (!signal.aborted) {
+      const startedAt = performance.now();
+      const call = this.#call().then(() => onAnswer(startedAt, performance.now() - startedAt));
+      // The call is awaited below. This prevents an unhandled rejection until then.
+      call.catch(() => undefined);
+      const waitMs = began + (1_000 * calls.push(call)) / rate - performance.now();
+      if (waitMs > 0) await sleep(waitMs);
+    }
+    await Promise.all(calls);
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+
+  async #runClients(client: () => Promise<void>): Promise<void> {
+    await Promise.all(Array.from({ length: CLIENTS }, client));
+  }
+
+  #call(body?: string): Promise<void> {
+    this.#count += 1;
+    const url = new URL(
+      `/counter/c${this.#count % COUNTERS}/add`,
+      this.#origins[this.#count % this.#origins.length],
+    );
+    const headers = body === undefined ? {} : { 'content-type': 'application/json' };
+    return new Promise((resolve, reject) => {
+      const sent = request(url, { method: 'POST', agent: this.#agent, headers }, (response) => {
+        response.resume().on('end', () => {
+          if (response.statusCode === 200) resolve();
+          else reject(new Error(`${url} answered ${response.statusCode}`));
+        });
+      });
+      sent.on('error', reject).end(body);
+    });
+  }
+}
