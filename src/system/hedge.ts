@@ -1,5 +1,8 @@
 import type { Clock } from './ports.ts';
 
+/** Without a reason, every abort would create an exception with a stack trace, which is slow. */
+const NO_LONGER_NEEDED = new Error('the timer is no longer needed');
+
 /** Returns the result of `work`, or `undefined` if it takes longer than `ms`. The work continues, and its outcome is dropped. */
 export async function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
   const timer = new AbortController();
@@ -10,7 +13,7 @@ export async function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>):
   try {
     return await Promise.race([work, elapsed]);
   } finally {
-    timer.abort();
+    timer.abort(NO_LONGER_NEEDED);
   }
 }
 

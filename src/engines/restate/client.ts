@@ -5,6 +5,7 @@ import type { AccessFailure } from '../../core/evidence.ts';
 import { socketPath } from './addresses.ts';
 import { Dialer, type DialerOptions, type Endpoint } from './dialer.ts';
 import { type Method, reflect } from './reflection.ts';
+import { UncompressedReplies } from './UncompressedReplies.ts';
 
 export interface RestateClientOptions extends DialerOptions {
   readonly requestTimeoutMs: number;
@@ -54,6 +55,7 @@ export class RestateClient {
         requestSerialize,
         responseDeserialize,
         call.request ?? {},
+        new UncompressedReplies(),
         { deadline: this.#deadline(call.timeoutMs) },
         (error, reply) => {
           if (error !== null || reply === undefined) reject(translate(subjectOf(address, call), error));

@@ -2,6 +2,7 @@ import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
 import { fromJSON, type MessageTypeDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError } from '../../../core/errors.ts';
 import { translate } from '../client.ts';
+import { UncompressedReplies } from '../UncompressedReplies.ts';
 
 /** Restate 1.6 to 1.8 speak this version. The messages of other versions are encoded differently. */
 const PROTOCOL_VERSION = 3;
@@ -126,7 +127,12 @@ export class FabricConnection {
 
   private constructor(client: Client, target: Target) {
     this.#target = target;
-    this.#stream = client.makeBidiStreamRequest(PATH, FRAME.serialize, FRAME.deserialize);
+    this.#stream = client.makeBidiStreamRequest(
+      PATH,
+      FRAME.serialize,
+      FRAME.deserialize,
+      new UncompressedReplies(),
+    );
     this.#stream.on('data', (frame: IncomingFrame) => {
       this.nodeId ??= frame.welcome?.node?.id;
       if (frame.control?.signal === SHUTDOWN) {

@@ -54,7 +54,9 @@ export class ByteReader {
   #offset = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#bytes = Buffer.isBuffer(bytes)
+      ? bytes
+      : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   get remaining(): number {
@@ -64,9 +66,18 @@ export class ByteReader {
   varint(): bigint {
     let value = 0n;
     for (let index = 0; ; index += 1) {
-      const byte = this.#bytes.readUInt8(this.#offset);
-      this.#offset += 1;
+      const byte = this.#byte();
       value += BigInt(byte) << BigInt(7 * index);
+      if (byte < 128 || index === MAX_VARINT_BYTES - 1) return value;
+    }
+  }
+
+  /** Reads a varint that is a key or a length. It is much faster than `varint`, but exact only below 2⁵³. */
+  smallVarint(): number {
+    let value = 0;
+    for (let index = 0, weight = 1; ; index += 1, weight *= 128) {
+      const byte = this.#byte();
+      value += byte * weight;
       if (byte < 128 || index === MAX_VARINT_BYTES - 1) return value;
     }
   }
@@ -78,7 +89,14 @@ export class ByteReader {
   }
 
   lengthPrefixed(): Buffer {
-    return this.take(Number(this.varint()));
+    return this.take(this.smallVarint());
+  }
+
+  #byte(): number {
+    const byte = this.#bytes[this.#offset];
+    if (byte === undefined) throw new RangeError('a number is truncated');
+    this.#offset += 1;
+    return byte;
   }
 }
 
@@ -90,10 +108,10 @@ export class Message {
   constructor(bytes: Uint8Array) {
     const reader = new ByteReader(bytes);
     for (let tag = 0; reader.remaining > 0; ) {
-      const key = reader.varint();
-      tag += Number(key >> 2n);
+      const key = reader.smallVarint();
+      tag += Math.floor(key / 4);
       const values = this.#fields.get(tag) ?? [];
-      values.push(readValue(reader, Number(key & 3n)));
+      values.push(readValue(reader, key % 4));
       this.#fields.set(tag, values);
     }
   }

@@ -1,3 +1,6 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import {
   Client,
   credentials,
@@ -50,6 +53,25 @@ test('refuses a node that rejects our protocol version, and names the versions t
   const opened = connect((_, stream) => stream.emit('error', { code: status.INVALID_ARGUMENT, details }));
   await expect(opened).rejects.toBeInstanceOf(NotOffered);
   await expect(opened).rejects.toThrow(/speaks version 3 .*Restate 1\.6 to 1\.8.*\[6:7\]/);
+});
+
+test('asks the node not to compress its replies', async () => {
+  // The server of grpc-js hides this header from its handlers.
+  const server = createServer();
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = new Client(
+    `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    credentials.createInsecure(),
+  );
+  onTestFinished(() => {
+    client.close();
+    server.close();
+  });
+  const opened = FabricConnection.open(client, { address: 'n1', clusterName: 'lab', timeoutMs: 30_000 });
+  const [stream, headers] = await once(server, 'stream');
+  stream.respond({ ':status': 200, 'grpc-status': status.UNAVAILABLE }, { endStream: true });
+  await expect(opened).rejects.toThrow();
+  expect(headers['grpc-accept-encoding']).toBe('identity');
 });
 
 test('refuses a node that chooses another protocol version', async () => {
