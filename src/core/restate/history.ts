@@ -31,8 +31,10 @@ export interface Progress {
    * It is absent until the follower has reached the tails of all logs.
    */
   readonly completeUntil?: number;
-  /** Present if a follower has written to the history. Otherwise it is extended only now and then, so lag is expected. */
-  readonly isFollowed?: true;
+  /** When a follower last wrote to the history. Without a follower it is extended only now and then, so lag is expected. */
+  readonly followedAt?: number;
+  /** The operator has declared that no follower runs after this `followedAt`. A follower that writes later overrides that. */
+  readonly stoppedAfter?: number;
   readonly logs: readonly LogExtent[];
 }
 
@@ -81,6 +83,13 @@ export function isContinuedBy({ next, last }: LogExtent, segments: readonly Segm
   );
 }
 
+/** Whether a follower has written to the history, and the operator has not stopped following since then. */
+export function isFollowed({ followedAt = -1 }: Progress, histories: readonly Progress[]): boolean {
+  return followedAt > Math.max(-1, ...histories.map(({ stoppedAfter = -1 }) => stoppedAfter));
+}
+
+const TIMES = ['completeUntil', 'followedAt', 'stoppedAfter'] as const;
+
 /** Combines two states of the same history. */
 export function mergeProgress(one: Progress, other: Progress): Progress {
   const logs = new Map(one.logs.map((log) => [log.logId, log]));
@@ -89,10 +98,13 @@ export function mergeProgress(one: Progress, other: Progress): Progress {
     if (known === undefined || log.next > known.next)
       logs.set(log.logId, { ...log, from: known?.from ?? log.from });
   }
-  const completeUntil = Math.max(one.completeUntil ?? -1, other.completeUntil ?? -1);
+  const times: Partial<Record<(typeof TIMES)[number], number>> = {};
+  for (const name of TIMES) {
+    const latest = Math.max(one[name] ?? -1, other[name] ?? -1);
+    if (latest >= 0) times[name] = latest;
+  }
   return {
-    ...(completeUntil >= 0 && { completeUntil }),
-    ...((one.isFollowed || other.isFollowed) && { isFollowed: true }),
+    ...times,
     logs: [...logs.values()].sort((a, b) => a.logId - b.logId),
   };
 }

@@ -43,8 +43,13 @@ const COPY_TRIES = 3;
 /**
  * Takes a snapshot of every partition and copies it into the repository, because Restate prunes its own snapshots. The
  * logs keep accepting records. A restore from the base also needs the archived records of each log from `from` on.
+ * `confirm` runs before the base is written, and may throw to prevent that.
  */
-export async function takeBase(deps: BaseDeps, id: string): Promise<Base> {
+export async function takeBase(
+  deps: BaseDeps,
+  id: string,
+  confirm?: (base: Omit<Base, 'digest'>) => Promise<void>,
+): Promise<Base> {
   const { cluster, clock, expected, writtenBy } = deps;
   const { owner, set, source, because } = await takeSet(cluster, expected);
   const partitions = decodeSet('store', 'the store', set).set.table?.partitions ?? [];
@@ -62,7 +67,7 @@ export async function takeBase(deps: BaseDeps, id: string): Promise<Base> {
   const settled = await readTails();
   const ends = await readTails();
   const at = clock.now();
-  return await bases.write({
+  const base: Omit<Base, 'digest'> = {
     schemaVersion: 1,
     kind: 'restate-base',
     id,
@@ -81,7 +86,9 @@ export async function takeBase(deps: BaseDeps, id: string): Promise<Base> {
     // The registers are read again, so that they include every deployment that a snapshot refers to.
     registers: encodeRegisters(new Map([...set, ...(await takeSet(cluster, expected)).set])),
     writtenBy,
-  });
+  };
+  await confirm?.(base);
+  return await bases.write(base);
 }
 
 interface Copying {

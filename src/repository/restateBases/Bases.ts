@@ -1,5 +1,6 @@
 import { sha256 } from '../../core/canonical.ts';
 import { DrError } from '../../core/errors.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { listed, type Repository, readObject } from '../Repository.ts';
 import { createObject } from '../snapshots/documents.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
@@ -17,6 +18,7 @@ export type BaseItem =
   | { readonly ref: BaseRef; readonly problem: string };
 
 const TIME_DIGITS = 16;
+const PARALLEL_REQUESTS = 16;
 
 /**
  * The bases of one Restate cluster. A base is a document that lists the chunks of its snapshot files. A chunk is named
@@ -67,24 +69,48 @@ export class Bases {
   }
 
   /**
-   * Deletes bases, and then the chunks that only they used. Chunks that no base lists are kept, because a base that is
-   * being taken may need them. If a remaining base is unreadable, no chunk is deleted. Returns the deleted keys.
+   * Deletes bases, and then the chunks that only they used and the given orphans. Other chunks that no base lists are
+   * kept, because a base that is being taken may need them. If a remaining base is unreadable, no chunk is deleted.
+   * Returns the deleted keys.
    */
-  async remove(refs: readonly BaseRef[]): Promise<string[]> {
-    const unused = new Set<string>();
+  async remove(refs: readonly BaseRef[], orphans: readonly string[] = []): Promise<string[]> {
+    const unused = new Set(orphans);
     for (const ref of refs) {
       const item = await this.read(ref);
       for (const digest of 'base' in item ? listChunks(item.base) : []) unused.add(digest);
       await this.repository.delete(ref.key);
     }
-    for (const ref of unused.size > 0 ? await this.list() : []) {
-      const item = await this.read(ref);
-      if ('problem' in item) unused.clear();
-      else for (const digest of listChunks(item.base)) unused.delete(digest);
+    const deleted = refs.map(({ key }) => key);
+    const seen = new Set<string>();
+    while (unused.size > 0) {
+      // The bases are listed again before each group, because a new base may have reused one of the chunks.
+      for (const ref of (await this.list()).filter(({ key }) => !seen.has(key))) {
+        seen.add(ref.key);
+        const item = await this.read(ref);
+        if ('problem' in item) return deleted;
+        for (const digest of listChunks(item.base)) unused.delete(digest);
+      }
+      await TaskPool.each([...unused].slice(0, PARALLEL_REQUESTS), PARALLEL_REQUESTS, async (digest) => {
+        await this.repository.delete(this.chunkKey(digest));
+        unused.delete(digest);
+        deleted.push(this.chunkKey(digest));
+      });
     }
-    const chunks = [...unused].map((digest) => this.chunkKey(digest));
-    for (const key of chunks) await this.repository.delete(key);
-    return [...refs.map(({ key }) => key), ...chunks];
+    return deleted;
+  }
+
+  /** Finds the digests of the chunks that were stored before this time and that none of the bases lists. */
+  async findOrphans(items: readonly BaseItem[], storedBefore: number): Promise<string[]> {
+    const unlisted = await this.storedChunks();
+    for (const item of items) {
+      if ('problem' in item) return [];
+      for (const digest of listChunks(item.base)) unlisted.delete(digest);
+    }
+    const old = await TaskPool.each([...unlisted], PARALLEL_REQUESTS, async (digest) => {
+      const storedAt = await this.repository.storedAt?.(this.chunkKey(digest));
+      return storedAt !== undefined && storedAt < storedBefore ? [digest] : [];
+    });
+    return old.flat();
   }
 
   chunkKey(digest: string): string {

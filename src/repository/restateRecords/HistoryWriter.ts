@@ -5,11 +5,11 @@ import { listed, type Repository } from '../Repository.ts';
 import { encodeCheckpoint, encodeRecordObject, readCheckpoint } from './format.ts';
 import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
 import type { LoadedHistory } from './load.ts';
+import type { ObjectLocks } from './ObjectLocks.ts';
 import { continueFrom, groupRuns, joinSpans, type Run } from './runs.ts';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 const PARALLEL_WRITES = 4;
-const PARALLEL_DELETES = 4;
 
 /**
  * Adds records to one history. `append` makes them durable at once, in one small batch for all logs. `compact` later
@@ -130,10 +130,10 @@ export class HistoryWriter {
     }
   }
 
-  /** Deletes the checkpoints and batches that readers no longer use. */
+  /** Deletes the checkpoints and batches that readers no longer use. It stops listing them at the first refusal. */
   async cleanUp(): Promise<void> {
-    const keys = await listCompacted(this.#repository, this.#keys);
-    await TaskPool.each(keys, PARALLEL_DELETES, (key) => this.#repository.delete(key));
+    const keys = listCompacted(this.#repository, this.#keys);
+    for await (const key of keys) await this.#repository.delete(key);
   }
 
   #dropCovered(): void {
@@ -152,13 +152,20 @@ export class HistoryWriter {
   }
 }
 
-/** Lists the checkpoints before the two newest ones, and the batches under them. */
-export async function listCompacted(repository: Repository, keys: HistoryKeys): Promise<string[]> {
+/** Yields the batches under the checkpoints before the two newest ones, and then those checkpoints, oldest first. */
+export async function* listCompacted(
+  repository: Repository,
+  keys: HistoryKeys,
+  locks?: ObjectLocks,
+): AsyncIterable<string> {
   const checkpoints = await listed(repository, keys.checkpoints, parseNumberedKey);
-  const oldestUsed = (checkpoints.at(-1) ?? 0) - 1;
-  const batches = await listed(repository, keys.batches, parseBatchKey);
-  return [
-    ...batches.filter(({ checkpoint }) => checkpoint < oldestUsed).map(({ key }) => key),
-    ...checkpoints.filter((number) => number < oldestUsed).map((number) => keys.checkpoint(number)),
-  ];
+  // The batches under a checkpoint were stored before the next one.
+  const unlocked = (await locks?.takeUnlocked(checkpoints, (one) => keys.checkpoint(one))) ?? checkpoints;
+  const oldestKept = Math.min((checkpoints.at(-1) ?? 0) - 1, unlocked.at(-1) ?? 0);
+  for await (const key of repository.list(keys.batches)) {
+    const batch = parseBatchKey(key);
+    if (batch !== undefined && batch.checkpoint >= oldestKept) break;
+    if (batch !== undefined) yield key;
+  }
+  yield* checkpoints.filter((number) => number < oldestKept).map((number) => keys.checkpoint(number));
 }

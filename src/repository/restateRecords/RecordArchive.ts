@@ -1,10 +1,10 @@
-import type { History } from '../../core/restate/history.ts';
+import { type History, isFollowed } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { listed, type Repository } from '../Repository.ts';
 import { type ArchiveProblem, encodeCheckpoint } from './format.ts';
 import { ArchiveDamage, HistoryReader } from './HistoryReader.ts';
 import { HistoryWriter } from './HistoryWriter.ts';
-import { HistoryKeys, historiesPrefix, parseNumberedKey } from './keys.ts';
+import { clusterPrefix, HistoryKeys, historiesPrefix, parseHistoryNumber, parseNumberedKey } from './keys.ts';
 import { loadHistory } from './load.ts';
 
 export interface ArchiveSummary {
@@ -25,9 +25,25 @@ export class RecordArchive {
     this.fingerprint = fingerprint;
   }
 
-  /** The numbers of the histories, ascending. */
-  listNumbers(): Promise<number[]> {
-    return listed(this.repository, historiesPrefix(this.fingerprint), parseNumberedKey);
+  /**
+   * The numbers of the histories, ascending. Every checkpoint describes its history, so a history whose start is missing
+   * is found by its other objects.
+   */
+  async listNumbers(): Promise<number[]> {
+    const started = await listed(this.repository, historiesPrefix(this.fingerprint), parseNumberedKey);
+    const firstKey = await this.#findFirstKey(clusterPrefix(this.fingerprint));
+    const oldestStored = parseHistoryNumber(firstKey ?? '') ?? Infinity;
+    const oldest = Math.min(oldestStored, started[0] ?? Infinity);
+    const numbers: number[] = [];
+    for (let number = oldest; number < Infinity; number += 1) {
+      const { prefix, checkpoints } = this.keys(number);
+      // A slow writer may add a batch to a history that was pruned, but the newest history is never pruned.
+      const isNewer = number > (started.at(-1) ?? 0);
+      if (started.includes(number) || (await this.#findFirstKey(isNewer ? prefix : checkpoints)))
+        numbers.push(number);
+      else if (isNewer) break;
+    }
+    return numbers;
   }
 
   /** Describes every history with a few requests each, however many records it holds. It does not list the chunks. */
@@ -73,7 +89,21 @@ export class RecordArchive {
     });
   }
 
+  /** Records that the followers so far were stopped deliberately, so that the archive is no longer expected to keep up. */
+  async stopFollowing(writerId: string): Promise<void> {
+    const { histories } = await this.summarize();
+    const newest = histories.at(-1);
+    if (newest === undefined || !histories.some((history) => isFollowed(history, histories))) return;
+    const stoppedAfter = Math.max(...histories.map(({ followedAt = 0 }) => followedAt));
+    await (await this.resume(newest.number, writerId))?.append([], { stoppedAfter, logs: [] });
+  }
+
   keys(number: number): HistoryKeys {
     return new HistoryKeys(this.fingerprint, number);
+  }
+
+  async #findFirstKey(prefix: string): Promise<string | undefined> {
+    for await (const key of this.repository.list(prefix)) return key;
+    return undefined;
   }
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
-import { deflateRaw, inflateRaw } from 'node:zlib';
+import { deflateRaw, deflateRawSync, inflateRaw } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toJson } from '../../core/codec/common.ts';
@@ -27,7 +27,8 @@ const count = z.number().int().min(0);
 
 const progressSchema = z.strictObject({
   completeUntil: count.exactOptional(),
-  isFollowed: z.literal(true).exactOptional(),
+  followedAt: count.exactOptional(),
+  stoppedAfter: count.exactOptional(),
   logs: z.array(
     z.strictObject({
       logId: count,
@@ -129,6 +130,8 @@ const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 4;
 /** The fastest level already removes most of the repetition in Restate's records. */
 const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
+/** Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread cost. */
+const INLINE_BYTES = 256 * 1024;
 const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
 
 /** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
@@ -138,7 +141,10 @@ export async function encodeRecordObject(key: string, { runs, progress }: Record
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32BE(head.length);
   const content = Buffer.concat([length, head, ...runs.map(({ bytes }) => bytes)]);
-  const deflated = await promisify(deflateRaw)(content, DEFLATE);
+  const deflated =
+    content.length < INLINE_BYTES
+      ? deflateRawSync(content, { level: DEFLATE.level })
+      : await promisify(deflateRaw)(content, DEFLATE);
   return Buffer.concat([MAGIC, deflated, createHash('sha256').update(MAGIC).update(deflated).digest()]);
 }
 

@@ -23,7 +23,7 @@ const NUMBER_DIGITS = 10;
 const WIDE_DIGITS = 19;
 
 /** The archive is not under `restate/`, which is listed in full to find the clusters of a repository. */
-function clusterPrefix(fingerprint: bigint): string {
+export function clusterPrefix(fingerprint: bigint): string {
   return `restate-records/${fingerprint}/`;
 }
 
@@ -34,6 +34,12 @@ export function historiesPrefix(fingerprint: bigint): string {
 /** Parses the key of a history's start, of a checkpoint or of a floor. */
 export function parseNumberedKey(key: string): number | undefined {
   const digits = /\/(\d{10})\.json$/.exec(key)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** Returns the number of the history that a batch, a checkpoint, a floor or a chunk belongs to. */
+export function parseHistoryNumber(key: string): number | undefined {
+  const digits = /^restate-records\/\d+\/(\d{10})\//.exec(key)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }
 

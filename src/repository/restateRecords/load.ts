@@ -4,6 +4,7 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { listed, type Repository } from '../Repository.ts';
 import {
   type ArchiveProblem,
+  type Floor,
   type RecordObject,
   readCheckpoint,
   readFloor,
@@ -39,19 +40,31 @@ export async function loadHistory(
   keys: HistoryKeys,
   depth: Depth,
 ): Promise<LoadedHistory> {
-  const listCheckpoints = async (): Promise<number[]> => [
-    0,
-    ...(await listed(repository, keys.checkpoints, parseNumberedKey)),
-  ];
-  let numbers = await listCheckpoints();
+  let numbers = await listCheckpoints(repository, keys);
   for (;;) {
     const loaded = await new Loader(repository, keys).load(numbers, depth);
-    numbers = await listCheckpoints();
+    numbers = await listCheckpoints(repository, keys);
     // A newer checkpoint is harmless if nothing that this load needed was deleted.
     const isStable = numbers.at(-1) === loaded.checkpoint;
     if (isStable || (loaded.isWhole && loaded.problems.length === 0 && numbers.includes(loaded.checkpoint)))
       return loaded;
   }
+}
+
+/**
+ * Lists the numbers of the checkpoints. It includes a missing checkpoint if batches were written under it, because the
+ * history would otherwise appear to end early without any damage.
+ */
+async function listCheckpoints(repository: Repository, keys: HistoryKeys): Promise<number[]> {
+  const numbers = [0, ...(await listed(repository, keys.checkpoints, parseNumberedKey))];
+  const newest = numbers.at(-1) ?? 0;
+  const batches = await listed(
+    repository,
+    newest === 0 ? keys.batches : keys.batchesAfter(newest + 1),
+    parseBatchKey,
+  );
+  const referenced = batches.at(-1)?.checkpoint ?? 0;
+  return referenced > newest ? [...numbers, referenced] : numbers;
 }
 
 class Loader {
@@ -151,12 +164,12 @@ class Loader {
       reach.set(logId, continued.at(-1)?.to ?? compacted);
     }
     let progress = saved;
-    for (const { completeUntil, logs, isFollowed } of batches.flatMap((batch) => batch.progress ?? [])) {
+    for (const { completeUntil, logs, ...following } of batches.flatMap((batch) => batch.progress ?? [])) {
       const held = logs.filter(({ logId, next }) => next <= (reach.get(logId) ?? 0n));
       const isComplete = completeUntil !== undefined && held.length === logs.length;
       progress = mergeProgress(progress, {
+        ...following,
         logs: held,
-        ...(isFollowed && { isFollowed }),
         ...(isComplete && { completeUntil }),
       });
     }
@@ -188,18 +201,22 @@ class Loader {
   }
 
   async #applyFloors(history: History): Promise<History> {
-    const floors = new Map<number, bigint>();
-    for (const number of await listed(this.#repository, this.#keys.floors, parseNumberedKey)) {
-      const found = await readFloor(this.#repository, this.#keys.floor(number));
-      if (found?.ok === false) this.#report(this.#keys.floor(number), found);
-      for (const { logId, from } of found?.ok ? found.value : [])
-        floors.set(logId, largest(from, floors.get(logId) ?? 0n));
-    }
+    const floors = new Map((await this.#readNewestFloor()).map(({ logId, from }) => [logId, from]));
     const logs = history.logs.map((log) => ({
       ...log,
       from: smallest(log.next, largest(log.from, floors.get(log.logId) ?? 0n)),
     }));
     return { ...history, logs };
+  }
+
+  async #readNewestFloor(): Promise<Floor> {
+    const numbers = await listed(this.#repository, this.#keys.floors, parseNumberedKey);
+    for (const key of numbers.toReversed().map((number) => this.#keys.floor(number))) {
+      const found = await readFloor(this.#repository, key);
+      if (found?.ok) return found.value;
+      if (found !== undefined) this.#report(key, found);
+    }
+    return [];
   }
 
   #report(key: string, found: { readonly problem: string } | undefined): void {

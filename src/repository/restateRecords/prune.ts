@@ -1,18 +1,35 @@
+import { largest } from '../../core/compare.ts';
 import { findExtent, type History } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { listed } from '../Repository.ts';
 import { type BaseRef, Bases } from '../restateBases/Bases.ts';
 import { RestorePoints } from '../snapshots/restorePoints.ts';
+import { findExpiredSets, type SetRetention } from './expiredSets.ts';
 import { encodeFloor, type Floor } from './format.ts';
 import { listCompacted } from './HistoryWriter.ts';
 import { parseChunkKey, parseNumberedKey } from './keys.ts';
+import { ObjectLocks } from './ObjectLocks.ts';
 import type { RecordArchive } from './RecordArchive.ts';
 import { decideRetention } from './retention.ts';
 
-/** What a prune deletes from one cluster's bases and record archive. */
+export interface PrunePolicy {
+  /** Every restorable moment from this time on stays restorable. */
+  readonly keepFrom: number;
+  readonly now: number;
+  /** The days of `repository.retention`. Objects that are still locked are left for a later prune. */
+  readonly lockedDays?: number | undefined;
+  /** Without it, all register sets are kept. */
+  readonly sets?: SetRetention | undefined;
+}
+
+/** What a prune deletes from one cluster's bases, record archive and register sets. */
 export interface ArchivePrune {
   readonly bases: readonly BaseRef[];
+  /** The digests of the chunks that failed bases and interrupted prunes have left behind. */
+  readonly orphans: readonly string[];
   readonly histories: readonly HistoryPrune[];
+  /** The keys of the register sets. */
+  readonly sets: readonly string[];
   /** Why nothing is deleted. */
   readonly skipped?: string;
 }
@@ -27,68 +44,94 @@ interface HistoryPrune {
 }
 
 const PARALLEL_REQUESTS = 8;
+/** A younger chunk may belong to a base that is still being taken. */
+const ORPHAN_AFTER_MS = 86_400_000;
 
 /** Plans a prune without changing anything. See `decideRetention` for what is kept. */
-export async function planArchivePrune(
-  archive: RecordArchive,
-  { keepFrom, now }: { readonly keepFrom: number; readonly now: number },
-): Promise<ArchivePrune> {
+export async function planArchivePrune(archive: RecordArchive, policy: PrunePolicy): Promise<ArchivePrune> {
   const { repository, fingerprint } = archive;
+  const { now, sets } = policy;
+  const locks = new ObjectLocks(repository, policy);
   const store = new Bases(repository, fingerprint);
   const bases = await TaskPool.each(await store.list(), PARALLEL_REQUESTS, (ref) => store.read(ref));
   const { histories, problems } = await archive.summarize();
   const [problem] = problems;
   if (problem !== undefined) {
     const skipped = `${problem.key} is ${problem.state}, so it is not known which objects are still needed.`;
-    return { bases: [], histories: [], skipped };
+    return { bases: [], orphans: [], histories: [], sets: [], skipped };
   }
   const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
-  const { expiredBases, expiredHistories, floors } = decideRetention({
-    histories,
-    bases,
-    points,
-    keepFrom,
-    now,
-  });
+  const keepFrom = Math.min(policy.keepFrom, locks.lockedFrom);
+  const retention = decideRetention({ histories, bases, points, keepFrom, now });
   const plans: HistoryPrune[] = [];
-  for (const history of histories) {
-    const { number } = history;
-    const keys = archive.keys(number);
+  for (const history of histories)
     plans.push(
-      expiredHistories.includes(history)
-        ? { number, isExpired: true, keys: await listed(repository, keys.prefix, (key) => key) }
-        : await planHistory(archive, history, floors.get(number) ?? []),
+      retention.expiredHistories.includes(history)
+        ? await planExpiredHistory(archive, locks, history)
+        : await planHistory(archive, locks, history, retention.floors.get(history.number) ?? []),
     );
-  }
+  const unlockedSets = sets && { ...sets, keepFrom: Math.min(sets.keepFrom, locks.lockedFrom) };
   return {
-    bases: expiredBases,
+    bases: retention.expiredBases.filter(({ at }) => at < locks.lockedFrom),
+    orphans: await store.findOrphans(bases, Math.min(now - ORPHAN_AFTER_MS, locks.lockedFrom)),
     histories: plans.filter(({ isExpired, keys }) => isExpired || keys.length > 0),
+    sets: unlockedSets ? await findExpiredSets(unlockedSets, fingerprint, retention.ranges) : [],
   };
 }
 
-async function planHistory(archive: RecordArchive, history: History, logs: Floor): Promise<HistoryPrune> {
+/** A history is deleted as a whole, so it stays while its newest checkpoint, floor or batch is locked. */
+async function planExpiredHistory(
+  archive: RecordArchive,
+  locks: ObjectLocks,
+  { number }: History,
+): Promise<HistoryPrune> {
+  const names = archive.keys(number);
+  const keys = await listed(archive.repository, names.prefix, (key) => key);
+  for (const prefix of [names.checkpoints, names.floors, names.batches]) {
+    const newest = keys.findLast((key) => key.startsWith(prefix));
+    if (newest !== undefined && (await locks.isLocked(newest))) return { number, isExpired: false, keys: [] };
+  }
+  return { number, isExpired: true, keys };
+}
+
+async function planHistory(
+  archive: RecordArchive,
+  locks: ObjectLocks,
+  history: History,
+  needed: Floor,
+): Promise<HistoryPrune> {
   const { repository } = archive;
   const { number } = history;
   const keys = archive.keys(number);
-  const chunks = await TaskPool.each(logs, PARALLEL_REQUESTS, async ({ logId, from }) => {
+  const byLog = await TaskPool.each(needed, PARALLEL_REQUESTS, async ({ logId, from }) => {
     const below: string[] = [];
     for await (const key of repository.list(keys.chunks(logId))) {
       const chunk = parseChunkKey(key);
       if (chunk !== undefined && chunk.from >= from) break;
       if (chunk !== undefined && chunk.to <= from) below.push(key);
     }
-    return below;
+    return await locks.takeUnlocked(below, (key) => key);
   });
-  const compacted = await listCompacted(repository, keys);
-  const isRaised = logs.some(({ logId, from }) => from > (findExtent(history, logId)?.from ?? from));
-  if (!isRaised || chunks.flat().length === 0)
-    return { number, isExpired: false, keys: [...chunks.flat(), ...compacted] };
+  const unused = byLog.flat();
+  const hasChunks = unused.length > 0;
+  for await (const key of listCompacted(repository, keys, locks)) unused.push(key);
+  const isRaised = needed.some(({ logId, from }) => from > (findExtent(history, logId)?.from ?? from));
+  if (!isRaised || !hasChunks) return { number, isExpired: false, keys: unused };
   const floors = await listed(repository, keys.floors, parseNumberedKey);
+  const oldFloors = await locks.takeUnlocked(
+    floors.map((old) => keys.floor(old)),
+    (key) => key,
+  );
+  // Readers use only the newest floor, so it must not be below an earlier one.
+  const logs = history.logs.map(({ logId, from }) => ({
+    logId,
+    from: largest(from, needed.find((log) => log.logId === logId)?.from ?? from),
+  }));
   return {
     number,
     isExpired: false,
     floor: { number: (floors.at(-1) ?? 0) + 1, logs },
-    keys: [...chunks.flat(), ...compacted, ...floors.map((old) => keys.floor(old))],
+    keys: [...unused, ...oldFloors],
   };
 }
 
@@ -98,7 +141,7 @@ async function planHistory(archive: RecordArchive, history: History, logs: Floor
  */
 export async function applyArchivePrune(archive: RecordArchive, plan: ArchivePrune): Promise<string[]> {
   const { repository, fingerprint } = archive;
-  const deleted = await new Bases(repository, fingerprint).remove(plan.bases);
+  const deleted = await new Bases(repository, fingerprint).remove(plan.bases, plan.orphans);
   const remove = async (keys: readonly string[]): Promise<void> => {
     await TaskPool.each(keys, PARALLEL_REQUESTS, (key) => repository.delete(key));
     for (const key of keys) deleted.push(key);
@@ -117,5 +160,6 @@ export async function applyArchivePrune(archive: RecordArchive, plan: ArchivePru
     await remove(keys.filter((key) => !isState(key)));
     if (isExpired) await remove([names.checkpoint(0)]);
   }
+  await remove(plan.sets);
   return deleted;
 }

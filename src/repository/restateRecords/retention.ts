@@ -3,7 +3,7 @@ import type { History } from '../../core/restate/history.ts';
 import type { BaseItem, BaseRef } from '../restateBases/Bases.ts';
 import type { Base } from '../restateBases/format.ts';
 import type { Floor } from './format.ts';
-import { continuesBase } from './restorable.ts';
+import { continuesBase, type RestorableRange } from './restorable.ts';
 
 export interface RetentionInput {
   readonly histories: readonly History[];
@@ -21,6 +21,8 @@ export interface Retention {
   readonly expiredHistories: readonly History[];
   /** For each remaining history that has a base, the first records that are still needed. */
   readonly floors: ReadonlyMap<number, Floor>;
+  /** The moments that stay restorable. */
+  readonly ranges: readonly RestorableRange[];
 }
 
 /** A base is written before the point that names it, and before the archive has reached its end. */
@@ -39,6 +41,7 @@ export function decideRetention({ histories, bases, points, keepFrom, now }: Ret
   const needed = new Set(points);
   const floors = new Map<number, Floor>();
   const expiredHistories: History[] = [];
+  const ranges: RestorableRange[] = [];
   for (const [history, own] of continued) {
     const endsAt = history.completeUntil ?? history.start.at;
     if (endsAt < keepFrom && history !== newestRestorable && history !== histories.at(-1)) {
@@ -53,7 +56,9 @@ export function decideRetention({ histories, bases, points, keepFrom, now }: Ret
       ),
     );
     for (const { id } of retained) needed.add(id);
-    if (retained.length > 0) floors.set(history.number, findFloor(retained));
+    if (retained[0] === undefined) continue;
+    floors.set(history.number, findFloor(retained));
+    ranges.push({ history: history.number, from: retained[0].at, until: endsAt });
   }
   const superseded = new Set([...continued.values()].flat().map(({ id }) => id));
   const isExpired = (item: BaseItem): boolean => {
@@ -69,7 +74,7 @@ export function decideRetention({ histories, bases, points, keepFrom, now }: Ret
     const mayBeReached = !hasOwnRecords && at > (histories.at(-1)?.completeUntil ?? 0) && at >= keepFrom;
     return !mayBeReached && at < now - GRACE_MS;
   };
-  return { expiredBases: bases.filter(isExpired).map(({ ref }) => ref), expiredHistories, floors };
+  return { expiredBases: bases.filter(isExpired).map(({ ref }) => ref), expiredHistories, floors, ranges };
 }
 
 function findFloor(bases: readonly Base[]): Floor {

@@ -3,7 +3,7 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { type BaseItem, Bases, listChunks } from '../restateBases/Bases.ts';
 import type { Base } from '../restateBases/format.ts';
 import { RestorePoints } from '../snapshots/restorePoints.ts';
-import type { ArchiveProblem } from './format.ts';
+import { type ArchiveProblem, readCheckpoint } from './format.ts';
 import { ArchiveDamage, type HistoryReader } from './HistoryReader.ts';
 import type { RecordArchive } from './RecordArchive.ts';
 import { continuesBase, type RestorableRange } from './restorable.ts';
@@ -35,10 +35,19 @@ export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Pr
     const found = await TaskPool.each(reader.history.logs, PARALLEL_REQUESTS, async ({ logId }) =>
       isDeep ? await reader.verify(logId) : (await reader.coverage(logId)).missing,
     );
-    problems.push(...reader.problems, ...found.flat());
+    problems.push(...(await verifyStart(archive, reader)), ...reader.problems, ...found.flat());
     restorable.push(...(await findIntactRanges(reader, bases, found.flat())));
   }
   return { restorable, problems };
+}
+
+/** Readers do not need a history's start once it has another checkpoint, so they do not notice damage to it. */
+async function verifyStart(archive: RecordArchive, { history }: HistoryReader): Promise<ArchiveProblem[]> {
+  const keys = archive.keys(history.number);
+  const key = keys.checkpoint(0);
+  const found = await readCheckpoint(archive.repository, keys, 0);
+  if (found === undefined) return [{ key, state: 'missing', problem: 'It does not exist.' }];
+  return found.ok ? [] : [{ key, state: 'damaged', problem: found.problem }];
 }
 
 async function verifyBases(

@@ -131,6 +131,15 @@ export class SignedRepository implements Repository {
     return location && (await this.#inner.timesWritten?.(location.name));
   }
 
+  async storedAt(key: string): Promise<number | undefined> {
+    for (const { name } of await this.#likelyLocations(key)) {
+      const storedAt = await this.#inner.storedAt?.(name);
+      if (storedAt !== undefined) return storedAt;
+    }
+    const found = this.#hasOthers ? await this.#find(key) : undefined;
+    return found && (await this.#inner.storedAt?.(found.name));
+  }
+
   /** Lists every object under a prefix by its stored name. `held` is set if the object is trusted. */
   async *everything(prefix: string): AsyncIterable<{ readonly name: string; readonly held?: Held }> {
     const retained = await this.#retainedObjects();

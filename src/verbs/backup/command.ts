@@ -40,6 +40,8 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
       'The options for checks, metrics, heartbeats, webhooks and regular restore points require --follow.',
     );
   const connection = await app.connectAny({ create: true });
+  if (options.flag('stopFollowing') && (isFollow || !options.flag('data') || connection.engine !== 'restate'))
+    throw usageError('--stop-following applies only to Restate. It requires --data, and excludes --follow.');
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
   const chains = await orInterrupted(app, backupChains(app, connection, options));
@@ -67,10 +69,14 @@ async function backupRegisters(
   const { id = '', outcome, because, versions = {} } = saved.registers ?? {};
   const rows = Object.entries(versions).map(([key, version]) => [key, String(version)]);
   stage.done(`${rows.length} registers`);
+  const stopFollowing = options.flag('stopFollowing');
   const records = options.flag('data')
     ? await orInterrupted(
         app,
-        backupRecords({ ...recordBackupDeps(connection, app.version), signal: app.signal }),
+        backupRecords(
+          { ...recordBackupDeps(connection, app.version), signal: app.signal },
+          { stopFollowing },
+        ),
       )
     : undefined;
   const ok = saved.ok && records?.problem === undefined && (records?.gaps.length ?? 0) === 0;
@@ -80,9 +86,13 @@ async function backupRegisters(
       ? ''
       : `\nTAKEN FROM THE NODES' CACHES, because ${because}. Registers that no node caches are missing.`;
   const text = `${id} ${outcome === 'there' ? 'already existed' : 'was written'} in ${result.repository}${from}`;
+  const stopped = stopFollowing
+    ? '\nThe archive is no longer expected to keep up, until a follower runs again.'
+    : '';
   app.out.result(
     result,
-    () => `${app.out.table(['register', 'version'], rows)}\n${text}${records ? recordsText(records) : ''}`,
+    () =>
+      `${app.out.table(['register', 'version'], rows)}\n${text}${records ? recordsText(records) : ''}${stopped}`,
   );
   return result.ok ? EXIT.done : EXIT.attention;
 }

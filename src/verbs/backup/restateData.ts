@@ -33,7 +33,10 @@ export function recordBackupDeps(connection: RestateConnection, version: string)
 }
 
 /** `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent one exists. */
-export async function backupRecords(deps: RecordBackupDeps): Promise<NonNullable<BackupResult['records']>> {
+export async function backupRecords(
+  deps: RecordBackupDeps,
+  { stopFollowing }: { readonly stopFollowing: boolean },
+): Promise<NonNullable<BackupResult['records']>> {
   const stage = deps.reporter.stage('archiving the records');
   let last = await archiveNow(deps, (count) => stage.update(`${count} records`));
   const { archive, isNewHistory } = last;
@@ -54,6 +57,7 @@ export async function backupRecords(deps: RecordBackupDeps): Promise<NonNullable
     if (!(error instanceof DrError) || error.code === 'E_INTERRUPTED') throw error;
     problem = [error.message, error.hint].join(' ').trim();
   }
+  if (stopFollowing) await archive.stopFollowing(deps.random.ulid());
   const { number, start, completeUntil = start.at, logs } = last.history;
   return {
     history: number,

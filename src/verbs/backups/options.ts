@@ -58,7 +58,7 @@ export const backups: readonly CommandSpec<App>[] = [
     path: 'backups prune',
     summary: 'delete old snapshots',
     description:
-      'Lists the snapshots that would be deleted, and deletes them only with --confirm. The newest snapshot of a log is never deleted, and neither is data that a restore point needs. On Restate, it deletes the bases and archived records that are not needed for a restore point, for the last --older-than days, or for the newest --keep bases; without these options, every restorable moment is kept.',
+      'Lists the snapshots that would be deleted, and deletes them only with --confirm. The newest snapshot of a log is never deleted, and neither is data that a restore point needs. On Restate, it deletes the bases and archived records that are not needed for a restore point, for the last --older-than days, or for the newest --keep bases; without these options, every restorable moment is kept. Register sets that no kept moment needs are pruned like snapshots.',
     examples: ['vlog-dr backups prune --keep 20 --older-than 30 --confirm'],
     options: [
       ['--keep <N>', 'the number of snapshots to keep for each log (default: 100)'],

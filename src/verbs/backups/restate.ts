@@ -11,6 +11,7 @@ import { type ArchiveReport, describeGaps, toProblemReport } from '../../engines
 import { theOnlyCluster } from '../../engines/restate/backup.ts';
 import { truncateLines } from '../../plans/text.ts';
 import { Bases } from '../../repository/restateBases/Bases.ts';
+import { SETS_KEPT } from '../../repository/restateRecords/expiredSets.ts';
 import type { ArchiveProblem } from '../../repository/restateRecords/format.ts';
 import { applyArchivePrune, planArchivePrune } from '../../repository/restateRecords/prune.ts';
 import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
@@ -75,7 +76,7 @@ export async function verifyRestate(
   return ok ? EXIT.done : EXIT.attention;
 }
 
-/** `backups prune` on Restate: deletes the bases and records that no restore point and no retained moment needs. */
+/** `backups prune` on Restate: deletes the bases, records and register sets that no restore point and no retained moment needs. */
 export async function pruneRestate(
   app: Cli,
   connection: RestateConnection,
@@ -86,16 +87,25 @@ export async function pruneRestate(
   const plan = await planArchivePrune(archive, {
     keepFrom: await chooseKeepFrom(archive, options, now),
     now,
+    lockedDays: connection.config.repository?.retention?.days,
+    sets: {
+      backups: setBackupDeps(connection).backups,
+      keep: options.count('keep', 1) ?? SETS_KEPT,
+      keepFrom: now - (options.count('olderThan') ?? 0) * DAY_MS,
+    },
   });
+  const bases = new Bases(archive.repository, archive.fingerprint);
   const keys = [
     ...plan.bases.map(({ key }) => key),
+    ...plan.orphans.map((digest) => bases.chunkKey(digest)),
     ...plan.histories.flatMap(({ keys, isExpired, number }) => [
       ...keys,
       ...(isExpired ? [archive.keys(number).checkpoint(0)] : []),
     ]),
+    ...plan.sets,
   ];
   const objects = sumBy(plan.histories, (history) => history.keys.length);
-  const summary = `${plan.bases.length} bases and ${objects} objects of the record archive`;
+  const summary = `${plan.bases.length} bases, ${plan.orphans.length} unused chunks, ${plan.sets.length} register sets and ${objects} objects of the record archive`;
   const applied = options.flag('confirm') && keys.length > 0;
   if (applied) await confirmApply(app, connection.config.cluster, `${summary} will be deleted permanently.`);
   const result: BackupsPruneResult = {

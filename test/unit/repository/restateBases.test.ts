@@ -20,7 +20,10 @@ function setUp() {
     [PARTITIONS, { version: 7, bytes: encodePartitionTable(table) }],
   ]);
   let taken = 0;
-  const take = (files: Readonly<Record<string, Uint8Array>>): Promise<Base> => {
+  const take = (
+    files: Readonly<Record<string, Uint8Array>>,
+    confirm?: () => Promise<void>,
+  ): Promise<Base> => {
     taken += 1;
     const snapshotPartition = async (): Promise<void> => {
       const path = `lsn_${taken}`;
@@ -39,6 +42,7 @@ function setUp() {
     return takeBase(
       { ...deps, clock: realClock, reporter: silentReporter, writtenBy: 'test' },
       String(taken).padStart(26, '0'),
+      confirm,
     );
   };
   return { take, repository, destination, bases: new Bases(repository, FINGERPRINT) };
@@ -70,6 +74,14 @@ test('bases share unchanged files, which are neither downloaded again nor delete
   await bases.remove([bases.refOf(first)]);
   expect((await bases.storedChunks()).size).toBe(2);
   expect(await readFiles(bases, second)).toEqual([shared, fresh].map((bytes) => bytes.toString('base64')));
+});
+
+test('a base is not written before it is confirmed, so a rejected one needs no deletion', async () => {
+  const { take, bases } = setUp();
+  await expect(take({ '1.sst': randomBytes(10) }, () => Promise.reject(new Error('behind')))).rejects.toThrow(
+    'behind',
+  );
+  expect(await bases.list()).toEqual([]);
 });
 
 test('a damaged chunk is named when it is read', async () => {

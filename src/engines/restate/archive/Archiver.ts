@@ -88,6 +88,11 @@ export class Archiver {
     return this.#session?.archive;
   }
 
+  /** See `ClusterWatch.cachedVersions`. */
+  get cachedVersions(): string | undefined {
+    return this.#watch.cachedVersions;
+  }
+
   /** Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again. */
   async runRound(): Promise<Round> {
     const at = this.#deps.clock.now();
@@ -105,7 +110,7 @@ export class Archiver {
     if (runs.length > 0 || (completeUntil !== undefined && !isIdle)) {
       storedBytes = await session.writer.append(runs, {
         ...(completeUntil !== undefined && { completeUntil }),
-        ...(this.#isFollower && { isFollowed: true }),
+        ...(this.#isFollower && { followedAt: at }),
         logs: reads.map(({ extent }) => extent),
       });
       session.appendedAt = completeUntil === undefined ? 0 : at;

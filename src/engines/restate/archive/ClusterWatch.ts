@@ -44,6 +44,7 @@ export interface WatchDeps {
 const SLOW_MS = 500;
 /** After a longer pause, another cluster could answer with the same ids and versions. */
 const STALE_MS = 5_000;
+const RECENT_MS = 1_000;
 
 /**
  * Follows the chains through the nodes' caches. The metadata store is not used, because logs keep accepting records
@@ -54,6 +55,7 @@ export class ClusterWatch {
   readonly #addresses = new Set<string>();
   readonly #caches = new Map<string, NodeCache>();
   readonly #probes = new Map<string, Promise<void>>();
+  readonly #versions = new Map<string, string>();
   #revision = 0;
   #polledAt = 0;
   #failure = 'no node has joined the cluster';
@@ -61,6 +63,17 @@ export class ClusterWatch {
 
   constructor(deps: WatchDeps) {
     this.#deps = deps;
+  }
+
+  /**
+   * A text that changes whenever a node reports another version of any register that it caches, or stops answering. It
+   * is `undefined` if the nodes have not been polled recently.
+   */
+  get cachedVersions(): string | undefined {
+    const isRecent = this.#deps.clock.now() - this.#polledAt <= RECENT_MS;
+    return isRecent
+      ? [...this.#addresses].map((address) => this.#versions.get(address)).join(' ')
+      : undefined;
   }
 
   /** Throws `PortError` if no node that has joined answers, and `E_WRONG_CLUSTER` if only another cluster does. */
@@ -94,6 +107,7 @@ export class ClusterWatch {
   async #probe(address: string): Promise<void> {
     const { cluster } = this.#deps;
     const ident = await attempt(() => cluster.identify(address));
+    this.#versions.set(address, isPortError(ident) ? 'unreachable' : [...ident.versions.values()].join());
     if (isPortError(ident)) this.#failure = ident.message;
     if (isPortError(ident) || ident.node === undefined) this.#caches.delete(address);
     else if (this.#caches.get(address)?.signature !== sign(ident))

@@ -78,7 +78,7 @@ export class Compactor {
     if (!isPortError(failure, 'denied')) return;
     this.#mayDelete = false;
     this.#deps.reporter.warn(
-      `Compacted batches of the record archive cannot be deleted (${failure.message}). Run \`vlog-dr backups prune --data\` regularly with an account that may delete.`,
+      `Compacted batches of the record archive cannot be deleted (${failure.message}). They stay until a prune can delete them. If this account may not delete, run \`vlog-dr backups prune\` regularly with one that may.`,
     );
   }
 

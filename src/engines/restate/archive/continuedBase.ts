@@ -1,15 +1,14 @@
 import { DrError } from '../../../core/errors.ts';
 import { findExtent, type History } from '../../../core/restate/history.ts';
-import { Bases } from '../../../repository/restateBases/Bases.ts';
 import type { Base } from '../../../repository/restateBases/format.ts';
 import { continuesBase, isTakenDuring } from '../../../repository/restateRecords/restorable.ts';
 import { type BaseDeps, takeBase } from '../base.ts';
 
 /**
- * Takes a base, and keeps it only if the record archive continues it. `awaitArchive` returns the current history once
+ * Takes a base, and writes it only if the record archive continues it. `awaitArchive` returns the current history once
  * that history is complete up to the given time.
  *
- * A base must be discarded if the archive has not caught up with it. Otherwise a recovery could end a log between the
+ * A base must not be written before the archive has caught up with it. Otherwise a recovery could end a log between the
  * end of the archive and the end of the base, and the history would then continue with records that do not match the
  * base.
  */
@@ -18,19 +17,13 @@ export async function takeContinuedBase(
   id: string,
   awaitArchive: (at: number) => Promise<History | undefined>,
 ): Promise<Base> {
-  const base = await takeBase(deps, id);
-  try {
+  return await takeBase(deps, id, async (base) => {
     const history = await awaitArchive(base.at);
-    if (history !== undefined && continuesBase(history, base)) return base;
-    throw explainMismatch(base, history);
-  } catch (error) {
-    const bases = new Bases(deps.repository, BigInt(base.cluster.fingerprint));
-    await bases.remove([bases.refOf(base)]).catch(() => []);
-    throw error;
-  }
+    if (history === undefined || !continuesBase(history, base)) throw explainMismatch(base, history);
+  });
 }
 
-function explainMismatch(base: Base, history: History | undefined): DrError {
+function explainMismatch(base: Omit<Base, 'digest'>, history: History | undefined): DrError {
   if (history === undefined || !isTakenDuring(base, history))
     return new DrError('E_BAD_DATA', {
       message: 'The record archive fell behind or began a new history while the base was being taken.',

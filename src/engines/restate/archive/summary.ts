@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { positionSchema } from '../../../core/codec/common.ts';
+import { isFollowed } from '../../../core/restate/history.ts';
 import { Bases } from '../../../repository/restateBases/Bases.ts';
 import type { ArchiveProblem } from '../../../repository/restateRecords/format.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
@@ -32,7 +33,7 @@ export const archiveReportSchema = z.object({
       gaps: z.array(logRangeSchema),
       /** All records that were committed before this time are archived. `null` until the follower has caught up. */
       completeUntil: z.number().nullable(),
-      /** Whether `backup --follow --data` has written to this history. */
+      /** Whether `backup --follow --data` has written to this history, and was not stopped for good since. */
       isFollowed: z.boolean(),
       logs: z.array(logRangeSchema),
     }),
@@ -72,14 +73,14 @@ export async function describeArchive(archive: RecordArchive): Promise<ArchiveRe
   const { histories, problems } = await archive.summarize();
   if (histories.length === 0 && problems.length === 0) return undefined;
   return {
-    histories: histories.map(({ number, start, completeUntil = null, isFollowed = false, logs }) => ({
+    histories: histories.map(({ number, start, ...progress }) => ({
       number,
       startedAt: start.at,
       reason: start.reason,
       gaps: start.gaps.map(toLogRange),
-      completeUntil,
-      isFollowed,
-      logs: logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
+      completeUntil: progress.completeUntil ?? null,
+      isFollowed: isFollowed(progress, histories),
+      logs: progress.logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
     })),
     restorable: await findRestorable(new Bases(archive.repository, archive.fingerprint), histories),
     problems: problems.map(toProblemReport),

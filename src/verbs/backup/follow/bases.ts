@@ -2,7 +2,9 @@ import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
 import { takeContinuedBase } from '../../../engines/restate/archive/continuedBase.ts';
 import type { BaseDeps } from '../../../engines/restate/base.ts';
+import type { SetBackups } from '../../../repository/registerSets.ts';
 import { Bases } from '../../../repository/restateBases/Bases.ts';
+import { SETS_KEPT } from '../../../repository/restateRecords/expiredSets.ts';
 import { applyArchivePrune, planArchivePrune } from '../../../repository/restateRecords/prune.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import { findContinuedBase } from '../../../repository/restateRecords/restorable.ts';
@@ -12,7 +14,16 @@ import type { Alarms } from './log.ts';
 import type { RecordFollower } from './records.ts';
 import { type FollowEvent, rest } from './status.ts';
 
-interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'> {
+interface PrunerDeps {
+  readonly clock: Clock;
+  readonly reporter: Pick<Reporter, 'warn'>;
+  /** The days of `repository.retention`. */
+  readonly lockedDays: number | undefined;
+  /** Without it, no register set is deleted. */
+  readonly backups?: SetBackups;
+}
+
+interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps {
   readonly records: Pick<RecordFollower, 'archive' | 'status' | 'requestHeartbeat'>;
   readonly random: Pick<Random, 'ulid'>;
   readonly reporter: Pick<Reporter, 'stage' | 'warn'>;
@@ -114,19 +125,21 @@ export class BaseKeeper {
   }
 }
 
-/** Prunes bases and records. A failure only causes a warning, because an account that may not delete is a sensible setup. */
+/** Prunes bases, records and register sets. A failure only causes a warning, because an account that may not delete is a sensible setup. */
 export class Pruner {
-  readonly #deps: { readonly clock: Clock; readonly reporter: Pick<Reporter, 'warn'> };
+  readonly #deps: PrunerDeps;
   #hasWarned = false;
 
-  constructor(deps: { readonly clock: Clock; readonly reporter: Pick<Reporter, 'warn'> }) {
+  constructor(deps: PrunerDeps) {
     this.#deps = deps;
   }
 
   /** Returns the number of deleted objects. */
   async prune(archive: RecordArchive, keepFrom: number): Promise<number> {
+    const { clock, lockedDays, backups } = this.#deps;
+    const sets = backups && { backups, keep: SETS_KEPT, keepFrom };
     try {
-      const plan = await planArchivePrune(archive, { keepFrom, now: this.#deps.clock.now() });
+      const plan = await planArchivePrune(archive, { keepFrom, now: clock.now(), lockedDays, sets });
       const deleted = await applyArchivePrune(archive, plan);
       this.#warn(plan.skipped);
       return deleted.length;

@@ -16,7 +16,7 @@ import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.
 import { silentReporter } from '../../../system/ports.ts';
 import { openWebhook } from '../../assess/webhook.ts';
 import { createPoint } from '../../restore-point/create.ts';
-import { BASE_EVERY_MS, type RecordBackupDeps, recordBackupDeps } from '../restateData.ts';
+import { BASE_EVERY_MS, recordBackupDeps } from '../restateData.ts';
 import { BaseKeeper, Pruner } from './bases.ts';
 import { type BackupFollower, Follower } from './follow.ts';
 import type { Alarms } from './log.ts';
@@ -101,20 +101,26 @@ async function beginRestate(
   const guarantees = await whenReady(connection, signal, () => repository.probe());
   if (guarantees === undefined) return undefined;
   const { checkMs } = parseOptions(options);
-  const registers = new SetFollower({ ...deps, clock: connection.clock, checkMs, emit }, guarantees);
+  const followRegisters = (cachedVersions?: () => string | undefined): SetFollower =>
+    new SetFollower({ ...deps, clock: connection.clock, checkMs, emit, cachedVersions }, guarantees);
   const follower = options.flag('data')
-    ? withRecords(registers, recordBackupDeps(connection, version), { options, emit })
-    : registers;
+    ? withRecords(followRegisters, connection, version, { options, emit })
+    : followRegisters();
   return { follower, guarantees, repository: repository.url, repositoryId: null };
 }
 
 function withRecords(
-  registers: SetFollower,
-  deps: RecordBackupDeps,
+  followRegisters: (cachedVersions: () => string | undefined) => SetFollower,
+  connection: RestateConnection,
+  version: string,
   { options, emit }: Asked,
 ): BackupFollower {
+  const deps = recordBackupDeps(connection, version);
+  // An explicit --check-every applies to every register.
+  const hasInterval = options.text('checkEvery') !== undefined;
+  const registers = followRegisters(() => (hasInterval ? undefined : records.cachedVersions));
   const { alarms } = registers;
-  const records = new RecordFollower({ ...deps, alarms, emit });
+  const records: RecordFollower = new RecordFollower({ ...deps, alarms, emit });
   const pointsEveryMs = options.duration('restorePoints');
   const schedule = {
     // Each restore point includes a base. If points are scheduled, a separate base is needed only if a point's base is
@@ -123,7 +129,9 @@ function withRecords(
     keepMs: options.duration('keepPointsFor') ?? POINTS.keepMs,
   };
   const reporter = { ...silentReporter, warn: (message: string) => deps.reporter.warn(message) };
-  const bases = new BaseKeeper({ ...deps, reporter, records, alarms, emit }, schedule);
+  const { backups } = setBackupDeps(connection);
+  const lockedDays = connection.config.repository?.retention?.days;
+  const bases = new BaseKeeper({ ...deps, backups, lockedDays, reporter, records, alarms, emit }, schedule);
   return new DataFollower({ registers, records, bases });
 }
 
@@ -145,7 +153,11 @@ function createKeeper(
   }
   const key = ownClusterKey(connection);
   const points = openPoints(connection);
-  const pruner = new Pruner(app);
+  const pruner = new Pruner({
+    clock: app.clock,
+    reporter: app.reporter,
+    lockedDays: connection.config.repository?.retention?.days,
+  });
   // Keep every restorable moment, because another follower may be configured to retain a longer time range.
   const pruneData = (cluster: string): Promise<number> =>
     pruner.prune(new RecordArchive(points.repository, BigInt(cluster)), 0);

@@ -5,6 +5,7 @@ import { Archiver, type ArchiverDeps, type Round } from '../../../engines/restat
 import { describeGaps, MAX_LAG_MS, toLogRange } from '../../../engines/restate/archive/summary.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import type { Alarms } from './log.ts';
+import { RoundPacer } from './RoundPacer.ts';
 import { type FollowEvent, rest } from './status.ts';
 
 /** The state of the record archive, for the metrics and the final event. */
@@ -24,8 +25,6 @@ interface RecordFollowerDeps extends ArchiverDeps {
   readonly emit: (event: FollowEvent) => void;
 }
 
-/** Each round that finds records costs one write, so this trades the lag against the number of requests. */
-const ROUND_MS = 400;
 const RETRY_MS = 1_000;
 /** A shorter failure, such as the restart of a single node, raises no alarm. */
 const ALARM_AFTER_MS = 10_000;
@@ -52,6 +51,11 @@ export class RecordFollower {
     return this.#archiver.archive;
   }
 
+  /** See `ClusterWatch.cachedVersions`. */
+  get cachedVersions(): string | undefined {
+    return this.#archiver.cachedVersions;
+  }
+
   /** Makes the next round record the time up to which the archive is complete, even if the logs are idle. */
   requestHeartbeat(): void {
     this.#archiver.requestHeartbeat();
@@ -59,11 +63,13 @@ export class RecordFollower {
 
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
+    const pacer = new RoundPacer();
     while (!signal.aborted) {
       const began = clock.now();
       const round = await this.#runRound();
-      const pauseMs = round === undefined ? RETRY_MS : round.hasMore ? 0 : ROUND_MS - (clock.now() - began);
-      if (pauseMs > 0) await rest(clock, Math.min(pauseMs, RETRY_MS), signal);
+      const pauseMs =
+        round === undefined ? RETRY_MS : round.hasMore ? 0 : pacer.pauseAfter(clock.now() - began);
+      if (pauseMs > 0) await rest(clock, pauseMs, signal);
     }
     // A last round archives what was committed before the stop.
     this.requestHeartbeat();

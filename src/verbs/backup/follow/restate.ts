@@ -10,8 +10,16 @@ import { type AlarmKind, type FollowEvent, rest } from './status.ts';
 interface FollowSetsDeps extends SetBackupDeps {
   readonly clock: Clock;
   readonly checkMs: number;
+  /**
+   * Returns a text that changes with the versions of the registers that the nodes cache, if another task watches them
+   * anyway. While it does not change, the metadata store is polled less often.
+   */
+  readonly cachedVersions?: (() => string | undefined) | undefined;
   readonly emit: (event: FollowEvent) => void;
 }
+
+/** The interval for the registers that no node caches, the leader epochs and the rules, while nothing else changes. */
+const UNCACHED_CHECK_MS = 4_000;
 
 /** The alarms that concurrent tasks raise. They do not trigger another backup of the registers. */
 const OF_OTHER_TASKS: readonly AlarmKind[] = [
@@ -31,6 +39,8 @@ export class SetFollower implements BackupFollower {
   readonly #deps: FollowSetsDeps;
   readonly #problems: readonly string[];
   #versions: ReadonlyMap<string, number> = new Map();
+  /** The last poll of the store that found everything backed up. */
+  #unchanged: { readonly at: number; readonly cached: string | undefined } | undefined;
   #snapshots = 0;
   #failures = 0;
   #savedAt: number | undefined;
@@ -71,9 +81,16 @@ export class SetFollower implements BackupFollower {
   }
 
   async #check(): Promise<void> {
+    const [at, cached] = [this.#deps.clock.now(), this.#deps.cachedVersions?.()];
+    const last = this.#unchanged;
+    if (cached !== undefined && cached === last?.cached && Math.abs(at - last.at) < UNCACHED_CHECK_MS) return;
+    this.#unchanged = undefined;
     const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
     const isRetained = this.#standsNothingBut('repositoryUnsafe', ...OF_OTHER_TASKS);
-    if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) return;
+    if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) {
+      this.#unchanged = { at, cached };
+      return;
+    }
     const taken = await this.#orAlarm('metaStoreFailing', () =>
       takeSet(this.#deps.cluster, this.#deps.expected),
     );

@@ -52,7 +52,7 @@ test('archives committed records across reconfigurations, and none that is only 
   logs.extend(0);
   logs.append(0, 4);
   const { history } = await setup.catchUp();
-  expect(history).toMatchObject({ number: 1, completeUntil: logs.now, isFollowed: true });
+  expect(history).toMatchObject({ number: 1, completeUntil: logs.now, followedAt: logs.now });
   expect(await setup.archived(0)).toEqual(logs.committed(0));
 });
 
@@ -241,7 +241,21 @@ test('a single run archives a backlog in bounded steps, up to the tails', async 
   logs.append(0, 50, { bytes: 100_000 });
   const steps: number[] = [];
   const { history, records } = await archiveNow(logs.deps(repository), (count) => steps.push(count));
-  expect({ records, isFollowed: history.isFollowed }).toEqual({ records: 50, isFollowed: undefined });
+  expect({ records, followedAt: history.followedAt }).toEqual({ records: 50, followedAt: undefined });
   expect(Math.max(...steps.map((count, index) => count - (steps[index - 1] ?? 0)))).toBeLessThan(25);
   expect((await archive.open(1)).history.logs[0]).toMatchObject({ from: 1n, next: 51n });
+});
+
+test('the cached versions change with the chains and with a node’s reachability, and expire', async () => {
+  const setup = await Setup.begun();
+  const { logs, archiver } = setup;
+  const seen = [archiver.cachedVersions];
+  for (const change of [() => logs.append(0, 1), () => logs.extend(0), () => logs.down.add(3)]) {
+    change();
+    await setup.catchUp();
+    seen.push(archiver.cachedVersions);
+  }
+  expect(seen.map((text) => seen.indexOf(text))).toEqual([0, 0, 2, 3]);
+  logs.now += 2_000;
+  expect(archiver.cachedVersions).toBeUndefined();
 });

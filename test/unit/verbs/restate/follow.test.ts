@@ -1,7 +1,8 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
 import { SetBackups } from '../../../../src/repository/registerSets.ts';
 import { listMetrics } from '../../../../src/verbs/backup/follow/metrics.ts';
+import { RoundPacer } from '../../../../src/verbs/backup/follow/RoundPacer.ts';
 import { SetFollower } from '../../../../src/verbs/backup/follow/restate.ts';
 import { type FollowEvent, followEventSchema } from '../../../../src/verbs/backup/follow/status.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
@@ -63,4 +64,38 @@ test('uses the same metric names as on native clusters, so that the same alert r
   expect(sampleOf('alarms', 'metaStoreFailing')).toBe(1);
   expect(sampleOf('snapshot_version', 'bifrost_config')).toBe(7);
   expect(sampleOf('snapshots_total')).toBe(2);
+});
+
+test('polls the metadata store at once when the nodes report other versions, and otherwise every four seconds', async () => {
+  let [now, cached]: [number, string | undefined] = [0, 'a'];
+  const clock = {
+    now: () => now,
+    sleep: async (ms: number): Promise<void> => {
+      now += ms;
+    },
+  };
+  const cluster = standingCluster(standing);
+  const versions = vi.spyOn(cluster.registers, 'versions');
+  const backups = new SetBackups({ repository: new MemoryRepository(), clock, writtenBy: 'a test' });
+  const deps = { cluster, backups, expected: { name: 'lab' }, clock, checkMs: 1_000, emit: () => {} };
+  const stop = new AbortController();
+  const polledAt: number[] = [];
+  await new SetFollower({ ...deps, cachedVersions: () => cached }, { problems: [] }).run(
+    stop.signal,
+    async () => {
+      if (versions.mock.calls.length > polledAt.length) polledAt.push(now / 1_000);
+      if (now === 6_000) cached = 'b';
+      if (now === 8_000) cached = undefined;
+      if (now === 10_000) stop.abort();
+    },
+  );
+  expect(polledAt).toEqual([0, 1, 5, 7, 9, 10]);
+});
+
+test('the rounds of the archive become more frequent while they are slow', () => {
+  const pacer = new RoundPacer();
+  expect([20, 300, 20, 900, 20].map((durationMs) => pacer.pauseAfter(durationMs))).toEqual([
+    680, 200, 480, 0, 230,
+  ]);
+  expect(Array.from({ length: 15 }, () => pacer.pauseAfter(20)).at(-1)).toBe(680);
 });

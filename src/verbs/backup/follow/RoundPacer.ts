@@ -1,0 +1,20 @@
+/** The lag that the pacer aims to stay below. The rest of a second is left for rounds that are unexpectedly slow. */
+const TARGET_LAG_MS = 800;
+const INTERVAL_MS = { least: 250, most: 700 } as const;
+const REMEMBERED_ROUNDS = 16;
+
+/**
+ * Chooses the time between the starts of two rounds of the record archive. The lag peaks at that interval plus the
+ * duration of a round. Each round costs requests to the nodes and one write, so rounds are as rare as the target allows.
+ */
+export class RoundPacer {
+  #durations: readonly number[] = [];
+
+  /** Returns how long to wait after a round that took this long. */
+  pauseAfter(durationMs: number): number {
+    this.#durations = [...this.#durations, durationMs].slice(-REMEMBERED_ROUNDS);
+    const allowed = TARGET_LAG_MS - Math.max(...this.#durations);
+    const interval = Math.min(INTERVAL_MS.most, Math.max(INTERVAL_MS.least, allowed));
+    return Math.max(0, interval - Math.max(0, durationMs));
+  }
+}
