@@ -2,7 +2,7 @@ import type { Repository } from '../Repository.ts';
 
 const DAY_MS = 86_400_000;
 
-/** Tells which objects `repository.retention` still protects from deletion. Without that setting, it makes no request. */
+/** Determines which objects `repository.retention` still protects from deletion. Without that setting, it makes no request. */
 export class ObjectLocks {
   /** Objects that were stored at this time or later count as locked. */
   readonly lockedFrom: number;

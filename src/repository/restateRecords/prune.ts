@@ -22,7 +22,7 @@ export interface PrunePolicy {
   readonly sets?: SetRetention | undefined;
 }
 
-/** What a prune deletes from one cluster's bases, record archive and register sets. */
+/** The objects that a prune deletes from one cluster's bases, record archive and register sets. */
 export interface ArchivePrune {
   readonly bases: readonly BaseRef[];
   /** The digests of the chunks that failed bases and interrupted prunes have left behind. */

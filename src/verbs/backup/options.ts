@@ -11,7 +11,7 @@ export const backup: readonly CommandSpec<App>[] = [
     options: [
       ['--log <LOG>', 'back up only this log; may be repeated', 'repeat'],
       ['--data', 'also back up the committed entries; on Restate, --follow archives them continuously'],
-      ['--stop-following', 'with --data on Restate: record that the follower was stopped for good'],
+      ['--stop-following', 'with --data on Restate: record that the follower was stopped permanently'],
       ['--follow', 'keep running, and save every version of every chain'],
       ['--check-every <SECONDS>', 'how often to poll the registers (default: 1)'],
       [

@@ -37,7 +37,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   ARCHIVE_GAP:
     'Restate: records were trimmed or lost before the follower archived them, so a range of moments cannot be restored. It becomes `info` a day after a new base has closed the gap.',
   ARCHIVE_BEHIND:
-    'Restate: the record archive is more than a minute behind the cluster. Start `vlog-dr backup --follow --data`, or read its alarms. If you have stopped it for good, run `vlog-dr backup --data --stop-following`.',
+    'Restate: the record archive is more than a minute behind the cluster. Start `vlog-dr backup --follow --data`, or read its alarms. If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
   ARCHIVE_DAMAGED:
     'Restate: an object of the record archive is damaged or missing. Run `vlog-dr backups verify --data`.',
   ARCHIVE_WITHOUT_BASE:

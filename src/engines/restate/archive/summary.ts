@@ -33,7 +33,7 @@ export const archiveReportSchema = z.object({
       gaps: z.array(logRangeSchema),
       /** All records that were committed before this time are archived. `null` until the follower has caught up. */
       completeUntil: z.number().nullable(),
-      /** Whether `backup --follow --data` has written to this history, and was not stopped for good since. */
+      /** Whether `backup --follow --data` has written to this history, and was not stopped permanently since. */
       isFollowed: z.boolean(),
       logs: z.array(logRangeSchema),
     }),

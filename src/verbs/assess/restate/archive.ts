@@ -72,7 +72,7 @@ export const ARCHIVE_CHECKS: Checks = {
       return undefined;
     return advise(
       state,
-      `The record archive is ${durationText(archive.lagSeconds * 1_000)} behind the cluster. A restore would lose the work since then. Check that the follower is running, and read its alarms. If you have stopped it for good, run \`vlog-dr backup --data --stop-following\`.`,
+      `The record archive is ${durationText(archive.lagSeconds * 1_000)} behind the cluster. A restore would lose the work since then. Check that the follower is running, and read its alarms. If you have stopped it permanently, run \`vlog-dr backup --data --stop-following\`.`,
     );
   },
 
