@@ -54,10 +54,11 @@ export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean
 }
 
 /**
- * Returns the kind that a segment's descriptor must have. It is unknown for an archive, and for a segment that was
+ * Returns the kind that a segment's descriptor must have. It may be unknown for an archive, and is unknown for a segment that was
  * rebuilt from a lineage, which records neither the kind nor the sequencer.
  */
 export function knownKind({ kind, sequencer }: Segment): LogletKind | undefined {
+  if (sequencer?.stripes !== undefined) return 'striped';
   return kind === 'archive' || sequencer === undefined ? undefined : kind;
 }
 

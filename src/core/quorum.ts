@@ -2,6 +2,7 @@ import { ascending } from './compare.ts';
 import { type Durability, domainOf, type NodesetMember, namedScopes, zoneOf } from './durability.ts';
 import { assertNever } from './errors.ts';
 import type { ServerId } from './ids.ts';
+import { replicaGroups } from './stripes.ts';
 
 /**
  * Quorum systems (Flexible Paxos). A system is a list of alternatives, and each alternative is a list of requirements.
@@ -16,11 +17,20 @@ import type { ServerId } from './ids.ts';
  *
  * All other quorums are derived. S is a *seal quorum* if it intersects every commit quorum. Equivalently, every
  * alternative has a requirement of which more than (groups − need) groups are entirely inside S.
+ *
+ * If a loglet's stripes have separate nodesets, the policy applies to each of them. A commit quorum then consists of a
+ * commit quorum of every stripe, and a seal quorum of a seal quorum of every stripe. Sealing one stripe would already
+ * stop acknowledgements, but would not show how far the other stripes were written.
  */
 export interface QuorumSystem {
   readonly members: readonly ServerId[];
-  readonly alternatives: readonly (readonly Requirement[])[];
+  /** The alternatives of each stripe. There is one item unless the stripes have separate nodesets. */
+  readonly stripes: readonly (readonly Alternative[])[];
+  /** The alternatives of all stripes. */
+  readonly alternatives: readonly Alternative[];
 }
+
+type Alternative = readonly Requirement[];
 
 interface Requirement {
   readonly need: number;
@@ -34,12 +44,15 @@ type Mask = bigint;
 const LISTED_SETS = 64;
 
 /** The fields of a member that quorums depend on. */
-export type Voter = Pick<NodesetMember, 'serverId' | 'location'>;
+export type Voter = Pick<NodesetMember, 'serverId' | 'location' | 'stripe'>;
 
 export function quorumSystem(policy: Durability, nodeset: readonly Voter[]): QuorumSystem {
   const members = nodeset.map((member) => member.serverId);
-  const singles = members.map((_, bit) => 1n << BigInt(bit));
-  return { members, alternatives: listAlternatives(policy, nodeset, singles) };
+  const stripes = replicaGroups(nodeset).map((group) => {
+    const singles = group.map((member) => 1n << BigInt(nodeset.indexOf(member)));
+    return listAlternatives(policy, group, singles);
+  });
+  return { members, stripes, alternatives: stripes.flat() };
 }
 
 function listAlternatives(
@@ -113,20 +126,21 @@ function wholeMask(system: QuorumSystem): Mask {
   return (1n << BigInt(system.members.length)) - 1n;
 }
 
-function commits(system: QuorumSystem, mask: Mask): boolean {
-  return system.alternatives.some((requirements) =>
+function commits(alternatives: readonly Alternative[], mask: Mask): boolean {
+  return alternatives.some((requirements) =>
     requirements.every(({ need, groups }) => touched(groups, mask) >= need),
   );
 }
 
 /** Whether an entry held by these servers is durable. Servers outside the nodeset do not count. */
 export function containsCommitQuorum(system: QuorumSystem, servers: ReadonlySet<ServerId>): boolean {
-  return commits(system, toMask(system, servers));
+  const mask = toMask(system, servers);
+  return system.stripes.every((alternatives) => commits(alternatives, mask));
 }
 
 /** Reports whether these servers intersect every commit quorum. Once they are sealed, no append can be acknowledged. */
 export function isSealQuorum(system: QuorumSystem, servers: ReadonlySet<ServerId>): boolean {
-  return !commits(system, wholeMask(system) & ~toMask(system, servers));
+  return !commits(system.alternatives, wholeMask(system) & ~toMask(system, servers));
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   quorumSystem,
   setsThatWouldSeal,
 } from './quorum.ts';
+import { replicaGroups } from './stripes.ts';
 
 /**
  * The answer of a store about a loglet. The store is sealed, holds the descriptor, and has the storeId that the
@@ -98,7 +99,7 @@ export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]
   // The holders of a position change only at a local tail, so T is either the start or a local tail.
   const candidates = [loglet.start, ...responders.map((answer) => answer.localTail)].sort(ascending);
   const possible = candidates.find((position) => !possiblyCommitted(position)) ?? loglet.start;
-  const tail = closedEnd(responders, possible);
+  const tail = closedEnd(loglet, responders, possible);
   const contradiction = knownAbove(system, responders, tail);
   return {
     kind: 'tail',
@@ -141,10 +142,17 @@ export function committedLowerBound(loglet: LogletShape, answers: readonly TailA
 
 /**
  * The tail to use when there is no seal quorum and the operator accepts loss: the largest local tail among the
- * responders.
+ * responders. With separate nodesets, it is the first gap in the stripes that have a responder.
  */
-export function tailAcceptingLoss(loglet: LogletShape, responders: readonly TailAnswer[]): Position {
-  return responders.map(({ localTail }) => localTail).reduce(largest, loglet.start);
+export function tailAcceptingLoss(
+  { nodeset, start }: LogletShape,
+  responders: readonly Pick<TailAnswer, 'serverId' | 'localTail'>[],
+): Position {
+  const reached = replicaGroups(nodeset).flatMap((group) => {
+    const own = responders.filter(({ serverId }) => group.some((member) => member.serverId === serverId));
+    return own.length === 0 ? [] : [own.map(({ localTail }) => localTail).reduce(largest, start)];
+  });
+  return reached.length === 0 ? start : reached.reduce(smallest);
 }
 
 /**
@@ -166,8 +174,8 @@ function findHolders(responders: readonly TailAnswer[], position: Position): Ser
  * A close record is written once the successor is active, so its end is final. That end can lie above T if an operator
  * left the successor out and a copy has not been repaired yet. An end that no responder's copy reaches is ignored.
  */
-function closedEnd(responders: readonly TailAnswer[], tail: Position): Position {
-  const most = responders.map(({ localTail }) => localTail).reduce(largest, tail);
+function closedEnd(loglet: LogletShape, responders: readonly TailAnswer[], tail: Position): Position {
+  const most = largest(tailAcceptingLoss(loglet, responders), tail);
   const ends = responders.flatMap(({ closedAt }) => closedAt ?? []);
   return ends.filter((end) => end <= most).reduce(largest, tail);
 }

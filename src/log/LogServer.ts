@@ -41,11 +41,18 @@ export type ReachedPeer = JsonReply<'reachPeers'>['peers'][number];
 /** The outcome of an append that reached the sequencer. Positions are consecutive from `from`. */
 export type AppendOutcome = Frozen<z.infer<typeof appendOutcomeSchema>>;
 
+/** One stripe's share of a batch that has reserved the positions [from, from + count). The share may be empty. */
+export interface StripePart {
+  readonly stripe: number;
+  readonly from: Position;
+  readonly count: number;
+}
+
 /**
  * One LogServer. Every call that changes control state carries the caller's generation. The server refuses a lower
  * generation than its own with `staleGeneration`, and durably adopts a higher one before it executes the call.
  *
- * Everything that is acknowledged is durable. Every call may throw `PortError`. All calls except `append` are
+ * Everything that is acknowledged is durable. Every call may throw `PortError`. All calls except `append` and `reserve` are
  * idempotent, and may be retried after `outcomeUnknown`.
  */
 export interface LogServer {
@@ -97,7 +104,7 @@ export interface LogServer {
    * Creates an additional copy of a loglet whose end is final, on a store outside its nodeset. The copy starts out
    * sealed, closed and empty, and `repair` fills it starting at `from`. Entries below `from` are no longer needed. A
    * repeated call with a greater `from` moves the start there, unless the copy already holds entries from that position
-   * on.
+   * on. If the loglet's stripes have separate nodesets, the copy holds the given `stripe`.
    *
    * `lost` lists, in ascending order, the entries that no source can supply. The copy skips them, reports them as
    * damaged, and accepts them if they are found later.
@@ -109,6 +116,7 @@ export interface LogServer {
       readonly close: CloseRecord;
       readonly from: Position;
       readonly lost?: readonly Span[];
+      readonly stripe?: number;
     },
   ): Promise<Answer<LogletState>>;
 
@@ -139,11 +147,15 @@ export interface LogServer {
   /**
    * Stores consecutive entries. This is a data-plane call that only a sequencer sends, and `knownCommitted` is the tail
    * that the sequencer has acknowledged. `protocol.md` §3 gives the order of the checks.
+   *
+   * If several stripes share this store, each sequencer names its `stripe`. The store responds once the other stripes
+   * have filled in the placeholders.
    */
   store(request: {
     readonly logletId: LogletId;
     readonly entries: readonly Entry[];
     readonly knownCommitted: Position;
+    readonly stripe?: number;
   }): Promise<Answer<{ readonly localTail: Position }>>;
 
   /**
@@ -154,6 +166,9 @@ export interface LogServer {
    *
    * `givenUp` also returns entries beyond an end at which a loss was accepted. They belong to no log, and are read only
    * to be saved elsewhere.
+   *
+   * A copy that holds one stripe responds only if the request names that `stripe`, so that no caller can mistake its
+   * placeholders for entries.
    */
   read(request: {
     readonly logletId: LogletId;
@@ -162,6 +177,7 @@ export interface LogServer {
     readonly maxBytes?: number;
     readonly uncommitted?: boolean;
     readonly givenUp?: boolean;
+    readonly stripe?: number;
   }): Promise<Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>>;
 
   /**
@@ -177,11 +193,20 @@ export interface LogServer {
   /**
    * Appends through the loglet's sequencer. It is not idempotent: after `outcomeUnknown`, the entries may or may not be
    * stored.
+   *
+   * With `part`, the call goes to the sequencer of one stripe, and carries only that stripe's payloads. The batch is
+   * acknowledged once every stripe has acknowledged its part.
    */
-  append(logletId: LogletId, payloads: readonly Uint8Array[]): Promise<AppendOutcome>;
+  append(logletId: LogletId, payloads: readonly Uint8Array[], part?: StripePart): Promise<AppendOutcome>;
 
-  /** Returns the position after the last entry that the loglet's sequencer has acknowledged. */
-  acknowledgedTail(logletId: LogletId): Promise<Answer<{ readonly tail: Position }>>;
+  /** Assigns consecutive positions in a striped loglet. A store that cannot host stripes lacks this call. */
+  reserve?(logletId: LogletId, count: number): Promise<Answer<{ readonly from: Position }>>;
+
+  /**
+   * Returns the position after the last entry that the loglet's sequencer has acknowledged. For a striped loglet, that
+   * is the first gap in any stripe, unless the call asks about one `stripe`.
+   */
+  acknowledgedTail(logletId: LogletId, stripe?: number): Promise<Answer<{ readonly tail: Position }>>;
 
   /**
    * Stops the sequencers of these loglets from sending entries to any store until `resume`, or for at most `forMs`.

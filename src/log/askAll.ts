@@ -79,6 +79,7 @@ export const REFUSED: Readonly<Record<Refusal['code'], string>> = {
   trimmed: 'has trimmed the entry',
   corrupt: 'has a damaged copy',
   sequencerGone: 'has lost the sequencer of the loglet',
+  wrongStripe: 'does not have that stripe',
   notPaused: 'is not paused',
   full: 'has a full disk',
 };

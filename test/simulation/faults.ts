@@ -1,4 +1,5 @@
 import type { LogletId, ServerId } from '../../src/core/ids.ts';
+import { isOwn } from '../../src/core/stripes.ts';
 import type { MemoryLogServer } from '../support/memory/logServer.ts';
 import type { Rng } from './sim/rng.ts';
 import type { World } from './sim/world.ts';
@@ -116,17 +117,17 @@ async function rotEntry(world: World, rng: Rng): Promise<void> {
   if (found.length === 0) return;
   const record = rng.pick(found);
   const position = record.firstHeld + BigInt(rng.below(Number(record.localTail - record.firstHeld)));
+  if (!isOwn(position, record.start, record.stripe)) return;
   if (!othersHold(world, server.serverId, record.logletId, position)) return;
   world.story.tell(() => `${server.serverId}: entry ${position} of ${record.logletId} rots`);
   server.disk.damage(record.logletId, position);
 }
 
 function othersHold(world: World, id: ServerId, logletId: LogletId, position: bigint): boolean {
-  return world
-    .serverList()
-    .some(
-      ({ serverId, disk }) => serverId !== id && (disk.loglets.get(logletId)?.localTail ?? 0n) > position,
-    );
+  return world.serverList().some(({ serverId, disk }) => {
+    const held = serverId === id ? undefined : disk.loglets.get(logletId);
+    return held !== undefined && held.localTail > position && isOwn(position, held.start, held.stripe);
+  });
 }
 
 /** Makes a descriptor unreadable, while the loglet's record remains. */

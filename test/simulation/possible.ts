@@ -234,19 +234,34 @@ function acceptableEnds(view: View, { register, active }: PossibleWorld): Set<Lo
   return ends;
 }
 
-/** Whether the loglet still accepts appends, or its unseen members contain no commit quorum. */
+/** Whether the loglet still accepts appends, or its unseen members contain no commit quorum of any stripe. */
 function tailIsKnown(view: View, loglet: Loglet | undefined): boolean {
   if (loglet === undefined) return false;
   const hidden = new Set(unseenMembers(view, loglet));
-  return !mayBeSealed(loglet) || !commits(loglet.durability, loglet.nodeset, hidden);
+  return (
+    !mayBeSealed(loglet) || !stripesOf(loglet.nodeset).some((one) => commits(loglet.durability, one, hidden))
+  );
 }
 
 function answerOf({ servers }: Observation, id: ServerId): ObservedServer['answer'] {
   return servers.find((one) => one.serverId === id)?.answer ?? { kind: 'silent', detail: '' };
 }
 
-/** Whether a set of servers contains a commit quorum, straight from the table of protocol §2. */
+function stripesOf(nodeset: readonly NodesetMember[]): NodesetMember[][] {
+  const stripes = new Set(nodeset.map(({ stripe }) => stripe));
+  return [...stripes].map((stripe) => nodeset.filter((member) => member.stripe === stripe));
+}
+
 function commits(policy: Durability, nodeset: readonly NodesetMember[], on: ReadonlySet<ServerId>): boolean {
+  return stripesOf(nodeset).every((stripe) => commitsStripe(policy, stripe, on));
+}
+
+/** Whether a set of servers contains a commit quorum, straight from the table of protocol §2. */
+function commitsStripe(
+  policy: Durability,
+  nodeset: readonly NodesetMember[],
+  on: ReadonlySet<ServerId>,
+): boolean {
   const members = nodeset.filter((member) => on.has(member.serverId));
   switch (policy.kind) {
     case 'all':

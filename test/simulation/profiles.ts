@@ -55,8 +55,7 @@ export const NO_FAULTS: FaultBudget = {
 export const ROUGH: Weather = { lost: 0.02, twice: 0.04, late: 0.015, spreadMs: 30 };
 export const WINDY: Weather = { lost: 0.004, twice: 0.02, late: 0.004, spreadMs: 15 };
 
-/** Every profile with its fault budget, which is the most faults that one run can have. */
-export const PROFILES: Readonly<Record<string, Profile>> = {
+const UNSTRIPED: Readonly<Record<string, Profile>> = {
   calm: {
     about: 'server deaths, then the loss of the MetaStore; a network that only delays',
     servers: [3, 6],
@@ -235,4 +234,38 @@ export const PROFILES: Readonly<Record<string, Profile>> = {
     repositoryRot: true,
   },
   ...AIMED,
+};
+
+/** The profiles that also have a striped variant, which is named like `striped-quorums`. */
+const STRIPED = [
+  'quorums',
+  'network',
+  'disks',
+  'races',
+  'worst',
+  'chores',
+  'everything',
+  'tails',
+  'points',
+  'advice',
+];
+
+/** The variant has more servers, so that each stripe can have its own. */
+function striped({ about, servers, aim, ...profile }: Profile): Profile {
+  return {
+    ...profile,
+    about: `striped loglets; ${about}`,
+    servers: [servers[0] + 1, Math.max(6, servers[1])],
+    aim: (drawn, rng) => ({ ...aim?.(drawn, rng), striped: true }),
+  };
+}
+
+/** Every profile with its fault budget, which is the most faults that one run can have. */
+export const PROFILES: Readonly<Record<string, Profile>> = {
+  ...UNSTRIPED,
+  ...Object.fromEntries(
+    Object.entries(UNSTRIPED).flatMap(([name, profile]) =>
+      STRIPED.includes(name) ? [[`striped-${name}`, striped(profile)]] : [],
+    ),
+  ),
 };

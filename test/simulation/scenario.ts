@@ -112,6 +112,8 @@ export interface Scenario {
   readonly repositoryGone: boolean;
   /** Before the disaster, an old copy of the register is restored, and the log goes on from it (`rollback.ts`). */
   readonly rollback: boolean;
+  /** The logs start with a striped loglet, and reconfigurers switch between the kinds and layouts at random. */
+  readonly striped: boolean;
 }
 
 /** Generates the scenario of a seed. `off` names the features to disable, which is how a failing run is minimized. */
@@ -189,6 +191,7 @@ export function scenarioOf(
     advised: false,
     repositoryGone: false,
     rollback: false,
+    striped: false,
     chores: rng.between(0, profile.changes?.chores ?? 0),
   };
   return without({ ...scenario, ...profile.aim?.(scenario, rng) }, off);

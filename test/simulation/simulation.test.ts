@@ -23,7 +23,7 @@ describe('simulated disasters', () => {
     });
     expect(failed).toEqual([]);
     // The test would prove nothing if no run had recovered a log.
-    if (!WITHOUT_DISASTER.has(profile)) expect(recovered).toBeGreaterThan(0);
+    if (!WITHOUT_DISASTER.has(profile.replace('striped-', ''))) expect(recovered).toBeGreaterThan(0);
   });
 
   test.each(Object.keys(PROFILES))('replay byte for byte from the same seed: %s', async (profile) => {

@@ -51,8 +51,17 @@ export async function createLogs(world: World): Promise<boolean> {
         await pause(world, 300);
       }
     }
+    if (world.scenario.striped) await switchToStripes(world, client, world.rng(`stripes ${log}`));
   }
   return true;
+}
+
+/** Falls back to shared stores if the servers and the rules do not allow separate nodesets. */
+async function switchToStripes(world: World, client: VirtualLog, rng: Rng): Promise<void> {
+  const request = { kind: 'striped', stripes: rng.pick([1, 2, 2, 2, 3, 4]) } as const;
+  const separate = () => client.reconfigure({ ...request, separateNodesets: true });
+  if (rng.chance(0.7) && (await expected(world, separate))?.code !== 'E_NO_ADMISSIBLE_NODESET') return;
+  await expected(world, () => client.reconfigure(request));
 }
 
 /** Starts clients of every kind on every log; resolves when all are done, dead, or have given up. */
@@ -164,7 +173,9 @@ async function reconfigurer(
       switch (n === 0 ? 0 : rng.below(5)) {
         case 0:
         case 1:
-          await client.reconfigure();
+          if (!world.scenario.striped || rng.chance(0.4)) await client.reconfigure();
+          else if (rng.chance(0.25)) await client.reconfigure({ kind: 'native' });
+          else await switchToStripes(world, client, rng);
           break;
         case 2:
           await tail(actor, client, true);

@@ -132,6 +132,7 @@ function isSameCopy(a: LogletState, b: LogletState): boolean {
     a.localTail === b.localTail &&
     a.sealed === b.sealed &&
     a.later === b.later &&
+    a.stripe?.index === b.stripe?.index &&
     a.tailAtSeal === b.tailAtSeal &&
     a.activatedAt === b.activatedAt &&
     a.knownCommitted === b.knownCommitted &&

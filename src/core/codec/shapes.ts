@@ -19,6 +19,7 @@ import {
   snapshotPolicySchema,
   spanSchema,
   storeIdSchema,
+  stripeSchema,
   successorRulesSchema,
   versionSchema,
 } from './common.ts';
@@ -208,6 +209,10 @@ export const logletStateSchema = z.strictObject({
   descriptor: descriptorSchema,
   /** SHA-256 of the canonical descriptor, computed by the store when it was provisioned. */
   descriptorDigest: digestSchema,
+  /** Set if the copy holds only one of the loglet's stripes. Its other positions are placeholders. */
+  stripe: z
+    .strictObject({ index: stripeSchema, count: z.number().int().min(2).max(LIMITS.stripes) })
+    .exactOptional(),
   /** Entries below it were trimmed on this store. */
   firstHeld: positionSchema,
   /** The first position this store does not hold. */

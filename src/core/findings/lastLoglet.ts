@@ -1,3 +1,4 @@
+import type { Descriptor } from '../descriptor.ts';
 import { type Durability, zoneOf } from '../durability.ts';
 import { ENSEMBLE_LOCATION } from '../ensemble.ts';
 import { type Copy, isRunningUnseen, type ObservedServer } from '../evidence.ts';
@@ -96,7 +97,7 @@ function judgeAppends(info: LogletInfo & { readonly durability: Durability }, se
   const open = live.filter((copy) => !copy.state.sealed);
   const active = open.filter((copy) => copy.state.activatedAt !== undefined);
   const storing = idsOf(active).filter((id) => !full.includes(id));
-  const isSequencerUnseen = unseen.some((id) => id === info.descriptor?.sequencer.serverId);
+  const isSequencerUnseen = sequencersOf(info).some(({ serverId }) => unseen.includes(serverId));
   if (commits(storing) && !isSequencerUnseen)
     return hasSequencer(info, seen) ? 'appends' : 'appends after a new sequencer';
   if (commits([...storing, ...unseen])) return NOT_EXAMINED;
@@ -115,10 +116,21 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
  * copy that it meets, even if a commit quorum of other copies is still open.
  */
 function hasSequencer(info: LogletInfo, { live, servers, refused }: Seen): boolean {
-  const sequencer = info.descriptor?.sequencer ?? info.segment?.sequencer;
   if (live.some(({ state }) => state.sealed) || refused?.has(info.logletId) === true) return false;
-  const answer = sequencer && servers.get(sequencer.serverId)?.answer;
-  return answer?.kind === 'answered' && answer.status.incarnation === sequencer?.incarnation;
+  const sequencers = sequencersOf(info);
+  return (
+    sequencers.length > 0 &&
+    sequencers.every(({ serverId, incarnation }) => {
+      const answer = servers.get(serverId)?.answer;
+      return answer?.kind === 'answered' && answer.status.incarnation === incarnation;
+    })
+  );
+}
+
+/** Lists the processes that appends need: the loglet's sequencer, or one for each stripe. */
+function sequencersOf({ descriptor, segment }: LogletInfo): readonly Descriptor['sequencer'][] {
+  const sequencer = descriptor?.sequencer ?? segment?.sequencer;
+  return sequencer === undefined ? [] : (sequencer.stripes ?? [sequencer]);
 }
 
 /** How far a loglet is from being unsealable. */

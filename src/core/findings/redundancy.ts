@@ -1,6 +1,6 @@
 import { type Span, within, without } from '../archive.ts';
 import { type Chain, findSegment } from '../chain.ts';
-import { largest } from '../compare.ts';
+import { largest, sumBy } from '../compare.ts';
 import { type Location, type NodesetMember, zoneOf } from '../durability.ts';
 import { isOnEnsemble } from '../ensemble.ts';
 import type { Copy } from '../evidence.ts';
@@ -10,7 +10,15 @@ import { type CloseRecord, toCloseRecord } from '../logletState.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { liveCopies, liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
-import { copiesOffEnsemble, givenTail, uncovered } from '../reconstruct/segments.ts';
+import {
+  copiesOffEnsemble,
+  givenTail,
+  type StripeInfo,
+  splitByStripe,
+  toLaterCopy,
+  uncovered,
+} from '../reconstruct/segments.ts';
+import { ownPart } from '../stripes.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
 
 /**
@@ -27,8 +35,8 @@ export interface Redundancy extends Ended {
   readonly completions: readonly Completion[];
   /** Servers that do not hold the segment, and get a copy of it. */
   readonly newCopies: readonly NodesetMember[];
-  /** Positions that no server holds and that an operator gave up. New copies are made without them. */
-  readonly lost: readonly Span[];
+  /** Positions that no server holds and that an operator gave up. New copies are made without them. The key is the stripe of the copies, if they have one. */
+  readonly lost: ReadonlyMap<number | undefined, readonly Span[]>;
   /** The later copies that the chain lists once the plan is applied. */
   readonly laterCopies: readonly NodesetMember[];
   /**
@@ -62,52 +70,97 @@ export function planRedundancy(
   const segments = endedSegments(log, register);
   const held = copiesHeld(segments);
   return segments.map((ended) => {
-    const { info, end } = ended;
-    const from = info.start > register.trimPoint ? info.start : register.trimPoint;
-    // A later copy that ends below the trim point is started again, because a copy cannot have holes.
-    const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
-    const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
-    const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
-    const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
-    const retained = whole.filter(({ serverId }) => !replace.has(serverId));
-    const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
-    const isLeavingEnsemble =
-      isOnEnsemble(info) && info.nodeset.some(({ serverId }) => replace.has(serverId));
-    const wanted = isLeavingEnsemble
-      ? copiesOffEnsemble(info)
-      : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
-    const record = findCloseRecord(state, log, { ended, register });
-    const lost = givenUp(live, { from, end, info });
-    // Without a close record, a new store cannot be told where the segment ends.
-    const canCopy = from < end && record !== undefined && lost !== undefined && info.descriptor !== undefined;
-    const newCopies = canCopy
-      ? place(candidates(state, log, { info, live, replace }), { there, wanted, held })
-      : [];
-    // A listed copy that has lost an entry stays listed, because it still serves its other entries.
-    const isListed = ({ storeId }: Copy) => info.laterCopies?.some((one) => one.storeId === storeId);
-    const later = live.filter((copy) => copy.state.later && (whole.includes(copy) || isListed(copy)));
-    const laterCopies = [
-      ...later.map(({ serverId, storeId }) => ({
-        serverId,
-        storeId,
-        location: locationOf(state, serverId),
-      })),
-      ...awaited.filter((member) => info.laterCopies?.includes(member)),
-      ...newCopies,
-    ].sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
-    const short = Math.max(0, wanted - retained.length - newCopies.length);
-    return {
-      ...ended,
-      from,
-      live,
-      completions,
-      newCopies,
-      lost: lost ?? [],
-      laterCopies,
-      short,
-      ...(record && { record }),
-    };
+    // A store has one copy of a loglet, so a server that holds one stripe cannot take another.
+    const taken = new Set<ServerId>();
+    const stripes = splitByStripe(ended.info).map((info) => {
+      const plan = planStripe({ state, log, register, replace, held, taken }, { ...ended, info }, ended.info);
+      for (const { serverId } of plan.newCopies) taken.add(serverId);
+      return plan;
+    });
+    return combine(ended.info, stripes);
   });
+}
+
+function combine(info: LogletInfo, stripes: readonly Redundancy[]): Redundancy {
+  const [first] = stripes;
+  if (first === undefined) throw new Error(`loglet ${info.logletId} has no nodeset`);
+  if (stripes.length === 1) return first;
+  return {
+    ...first,
+    info,
+    live: stripes.flatMap(({ live }) => live),
+    completions: stripes.flatMap(({ completions }) => completions),
+    newCopies: stripes.flatMap(({ newCopies }) => newCopies),
+    lost: new Map(stripes.flatMap(({ lost }) => [...lost])),
+    laterCopies: stripes.flatMap(({ laterCopies }) => laterCopies).sort(byServer),
+    short: sumBy(stripes, ({ short }) => short),
+  };
+}
+
+interface Planning {
+  readonly state: ClusterState;
+  readonly log: LogState;
+  readonly register: Chain;
+  readonly replace: ReadonlySet<ServerId>;
+  readonly held: Map<ServerId, number>;
+  /** The servers that already get a copy of another stripe. */
+  readonly taken: ReadonlySet<ServerId>;
+}
+
+/** Plans the copies of one stripe of `loglet`, or of the whole loglet unless its stripes have separate nodesets. */
+function planStripe(
+  { state, log, register, replace, held, taken }: Planning,
+  ended: Ended & { readonly info: StripeInfo },
+  loglet: LogletInfo,
+): Redundancy {
+  const { info, end } = ended;
+  const from = info.start > register.trimPoint ? info.start : register.trimPoint;
+  // A later copy that ends below the trim point is started again, because a copy cannot have holes.
+  const live = liveCopies(info).filter(({ state }) => state.later !== true || state.localTail >= from);
+  const completions = live.flatMap((copy) => planCompletion(copy, { live, from, end }) ?? []);
+  const whole = live.filter((copy) => becomesWhole(copy, { completions, from, end, info }));
+  const awaited = mayReturn(state, log, info).filter(({ serverId }) => !replace.has(serverId));
+  const retained = whole.filter(({ serverId }) => !replace.has(serverId));
+  const there = [...retained.map(({ serverId }) => locationOf(state, serverId)), ...awaited.map(located)];
+  const isLeavingEnsemble = isOnEnsemble(info) && info.nodeset.some(({ serverId }) => replace.has(serverId));
+  const wanted = isLeavingEnsemble
+    ? copiesOffEnsemble(info)
+    : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
+  const record = findCloseRecord(state, log, { ended, register });
+  const lost = givenUp(live, { from, end, info });
+  // Without a close record, a new store cannot be told where the segment ends.
+  const canCopy = from < end && record !== undefined && lost !== undefined && info.descriptor !== undefined;
+  const stripe = info.stripe?.index;
+  const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];
+  const free = canCopy ? candidates(state, log, { info: loglet, live: holding, replace }) : [];
+  const newCopies = place(
+    free.filter(({ serverId }) => !taken.has(serverId)),
+    { there, wanted, held },
+  ).map((member) => (stripe === undefined ? member : { ...member, stripe }));
+  // A listed copy that has lost an entry stays listed, because it still serves its other entries.
+  const isListed = ({ storeId }: Copy) => info.laterCopies?.some((one) => one.storeId === storeId);
+  const later = live.filter((copy) => copy.state.later && (whole.includes(copy) || isListed(copy)));
+  const laterCopies = [
+    ...later.map((copy) => toLaterCopy(copy, locationOf(state, copy.serverId))),
+    ...awaited.filter((member) => info.laterCopies?.includes(member)),
+    ...newCopies,
+  ].sort(byServer);
+  const short = Math.max(0, wanted - retained.length - newCopies.length);
+  return {
+    ...ended,
+    from,
+    live,
+    completions,
+    newCopies,
+    lost: new Map([[stripe, lost ?? []]]),
+    laterCopies,
+    short,
+    ...(record && { record }),
+  };
+}
+
+function byServer(a: NodesetMember, b: NodesetMember): number {
+  return a.serverId < b.serverId ? -1 : 1;
 }
 
 function findCloseRecord(
@@ -167,10 +220,12 @@ export function becomesWhole(
  */
 function givenUp(
   live: readonly Copy[],
-  { from, end, info }: Pick<Redundancy, 'from' | 'end' | 'info'>,
+  { from, end, info }: Pick<Redundancy, 'from' | 'end'> & { readonly info: StripeInfo },
 ): Span[] | undefined {
   const gaps = uncovered({ from, to: end }, live);
-  const isAccepted = gaps.every((gap) => without(gap, info.lost ?? []).length === 0);
+  const isAccepted = gaps
+    .flatMap((gap) => without(gap, info.lost ?? []))
+    .every((gap) => ownPart(gap, info.start, info.stripe).length === 0);
   return isAccepted && gaps.length <= LIMITS.corruptPerCopy ? gaps : undefined;
 }
 

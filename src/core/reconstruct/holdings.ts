@@ -4,6 +4,7 @@ import { type Frozen, logletIdSchema, positionSchema, serverIdSchema } from '../
 import { shellText } from '../commandLine.ts';
 import { grouped } from '../compare.ts';
 import type { LogId, LogletId, Position } from '../ids.ts';
+import { separateStripes } from '../stripes.ts';
 import { committedLowerBound, tailAnswer } from '../tail.ts';
 import type { Branching } from './branch.ts';
 import type { LogletInfo } from './logletInfo.ts';
@@ -17,6 +18,8 @@ export const holdingSchema = z.strictObject({
   acknowledged: positionSchema,
   to: positionSchema,
   servers: z.array(serverIdSchema),
+  /** Set if each server holds only one stripe. `start` is the loglet's first position, which is in stripe 0. */
+  stripes: z.strictObject({ count: z.number().int().min(2), start: positionSchema }).exactOptional(),
   /** In milliseconds, by the clock of the client that created the loglet. */
   createdAt: z.number().exactOptional(),
 });
@@ -64,8 +67,14 @@ function toHolding(info: LogletInfo, next?: Position): Holding {
     acknowledged: highest([lowest([known], to)], lowest([from], to)),
     to,
     servers: copies.filter(({ state }) => state.localTail > state.firstHeld).map(({ serverId }) => serverId),
+    ...stripesIn(info),
     ...(descriptor && { createdAt: descriptor.createdAt }),
   };
+}
+
+function stripesIn({ nodeset, start }: LogletInfo): Pick<Holding, 'stripes'> {
+  const count = separateStripes(nodeset);
+  return count === undefined ? {} : { stripes: { count, start } };
 }
 
 /**
@@ -92,7 +101,8 @@ export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
  * The log continued without them. Most were acknowledged, but a copy that has since been closed no longer shows how
  * many.
  */
-export function givenUpIn({ logletId, index, copies, segment, close }: LogletInfo): Holding | undefined {
+export function givenUpIn(info: LogletInfo): Holding | undefined {
+  const { logletId, index, copies, segment, close } = info;
   const from = segment?.loss?.from ?? (close?.lossAccepted ? close.end : undefined);
   const holders = copies.filter(({ state }) => from !== undefined && state.localTail > from);
   if (from === undefined || holders.length === 0) return undefined;
@@ -105,7 +115,7 @@ export function givenUpIn({ logletId, index, copies, segment, close }: LogletInf
     from,
   );
   const servers = holders.map(({ serverId }) => serverId);
-  return { logletId, index, from, acknowledged: lowest([known], to), to, servers };
+  return { logletId, index, from, acknowledged: lowest([known], to), to, servers, ...stripesIn(info) };
 }
 
 /** Lists the sides of every fork, whether or not one was chosen. */

@@ -117,7 +117,7 @@ function safeParts({ segments, trim: { trimPoint } }: LossInput, doubt: Position
     for (const gap of gaps) {
       const to = least(gap.from, doubt) ?? gap.from;
       if (to > from) safe.push({ from, to });
-      from = gap.to;
+      from = largest(from, gap.to);
     }
     if (end === undefined) safe.push({ from });
     else if (end > from) safe.push({ from, to: end });

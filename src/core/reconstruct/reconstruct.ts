@@ -1,10 +1,11 @@
 import { type Chain, chainProblems, type Segment } from '../chain.ts';
-import { toSegment } from '../descriptor.ts';
+import { knownKind, type LogletKind, toSegment } from '../descriptor.ts';
 import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence } from '../evidence.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { byName } from '../logNames.ts';
+import { replicaGroups, separateStripes } from '../stripes.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
 import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
@@ -14,7 +15,7 @@ import { type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } fro
 import { computeLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, once } from './order.ts';
 import { decideVerdict, findProblems, type LogProblem, type Verdict } from './problems.ts';
-import { judgeSegment, type SegmentVerdict, uncovered } from './segments.ts';
+import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
 import { dismissedIn, findTrim, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
 
 /** One log, rebuilt from evidence. */
@@ -243,7 +244,9 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
 function fallbackTerms(tip: LogletInfo): Pick<Chain, 'nextRules' | 'snapshots'> | undefined {
   if (tip.durability === undefined) return undefined;
   return {
-    nextRules: [{ durability: tip.durability, minNodesetSize: tip.nodeset.length, minZones: 0 }],
+    nextRules: [
+      { durability: tip.durability, minNodesetSize: replicaGroups(tip.nodeset)[0]?.length ?? 1, minZones: 0 },
+    ],
     snapshots: { mode: 'off' },
   };
 }
@@ -252,11 +255,16 @@ function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
   const { index, logletId, start, nodeset, durability = { kind: 'all' } } = info;
   const base: Segment = info.descriptor
     ? toSegment(info.descriptor)
-    : { index, logletId, kind: 'native', start, nodeset, durability, ...sequencerIn(info) };
+    : { index, logletId, kind: kindIn(info), start, nodeset, durability, ...sequencerIn(info) };
   const { lost } = info;
   const loss = info.segment?.loss;
   const fields = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
   return { ...base, ...fields, ...archiveIn(info, end) };
+}
+
+/** A lineage does not record the kind. Without a chain that lists the loglet, only separate stripes show it. */
+function kindIn({ segment, nodeset }: LogletInfo): LogletKind {
+  return (segment && knownKind(segment)) ?? (separateStripes(nodeset) === undefined ? 'native' : 'striped');
 }
 
 /**
@@ -317,7 +325,7 @@ function laterCopiesIn(
   const byId = new Map(servers.map((server) => [server.serverId, server]));
   const found = liveCopies(info)
     .filter((copy) => copy.state.later === true && uncovered({ from, to: end }, [copy]).length === 0)
-    .map(({ serverId, storeId }) => ({ serverId, storeId, location: byId.get(serverId)?.location ?? '' }));
+    .map((copy) => toLaterCopy(copy, byId.get(copy.serverId)?.location ?? ''));
   const listed = (info.laterCopies ?? []).filter(
     ({ serverId }) => (byId.get(serverId)?.answer.kind ?? 'silent') === 'silent',
   );

@@ -1,10 +1,11 @@
-import { type Span, within, without } from '../archive.ts';
+import { type Span, union, within, without } from '../archive.ts';
 import { ascending } from '../compare.ts';
-import type { Durability, NodesetMember } from '../durability.ts';
+import type { Durability, Location, NodesetMember } from '../durability.ts';
 import { isOnEnsemble, logServerRules } from '../ensemble.ts';
 import type { Copy, Interval, ObservedServer } from '../evidence.ts';
 import type { LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
+import { copiesOf, membersOf, ownPart, type Stripe, storedStripes } from '../stripes.ts';
 import type { InstallEvidence, LogletInfo } from './logletInfo.ts';
 
 /** One segment of the rebuilt chain: its state, the evidence for it, and how much of its data survives. */
@@ -21,7 +22,7 @@ export interface SegmentVerdict {
   readonly responders: readonly ServerId[];
   /** True if there are fewer complete copies than `copiesWanted`. */
   readonly underReplicated: boolean;
-  /** The size of the nodeset, capped at the number of servers in service. */
+  /** The size of the nodeset (of one stripe, if each has its own), capped at the number of servers in service. */
   readonly copiesWanted: number;
   readonly evidence: readonly InstallEvidence[];
   /** Positions from the trim point to the segment's end that no responder can return. */
@@ -59,8 +60,54 @@ interface Bounds {
   readonly active: boolean;
 }
 
-export function judgeSegment(
-  info: LogletInfo,
+/** A loglet, or one of its stripes if they have separate nodesets. All its copies hold the same positions. */
+export type StripeInfo = LogletInfo & { readonly stripe?: Stripe };
+
+export function splitByStripe(info: LogletInfo): StripeInfo[] {
+  return storedStripes(info.nodeset).map((stripe) =>
+    stripe === undefined
+      ? info
+      : {
+          ...info,
+          stripe,
+          nodeset: membersOf(info.nodeset, stripe),
+          copies: copiesOf(info.copies, stripe),
+          ...(info.laterCopies && { laterCopies: membersOf(info.laterCopies, stripe) }),
+        },
+  );
+}
+
+/**
+ * A segment is as healthy as its worst stripe. A range counts as missing if one stripe lacks it, because a reader
+ * cannot continue past that stripe's first position in it.
+ */
+export function judgeSegment(info: LogletInfo, bounds: Bounds, context: Context): SegmentVerdict {
+  const stripes = splitByStripe(info).map((stripe) => judgeStripe(stripe, bounds, context));
+  const worst =
+    stripes.find(({ state }) => state === 'lost') ??
+    stripes.find(({ state }) => state !== 'trimmed') ??
+    stripes[0];
+  if (worst === undefined) throw new Error(`loglet ${info.logletId} has no nodeset`);
+  if (stripes.length === 1) return worst;
+  // If the gaps of two stripes overlap, the permanent one is reported.
+  const gaps = stripes
+    .flatMap(({ missing }) => missing)
+    .sort((a, b) => a.wouldReturn.length - b.wouldReturn.length);
+  const missing = gaps.flatMap((gap, at) =>
+    without(gap, gaps.slice(0, at)).map((span) => ({ ...gap, ...span })),
+  );
+  return {
+    ...worst,
+    nodeset: info.nodeset,
+    responders: stripes.flatMap(({ responders }) => responders),
+    underReplicated: stripes.some(({ underReplicated }) => underReplicated),
+    missing: missing.sort((a, b) => ascending(a.from, b.from)),
+    trimmed: union(stripes.flatMap(({ trimmed }) => trimmed)),
+  };
+}
+
+function judgeStripe(
+  info: StripeInfo,
   { end, trimPoint, claimed, active }: Bounds,
   context: Context,
 ): SegmentVerdict {
@@ -76,7 +123,9 @@ export function judgeSegment(
       : uncovered({ from, to: end ?? highestTail(copies, from) }, copies).flatMap((gap) =>
           without(gap, archived),
         );
-  const gaps = absent.flatMap((gap) => without(gap, below));
+  const gaps = absent
+    .flatMap((gap) => without(gap, below))
+    .flatMap((gap) => ownPart(gap, info.start, info.stripe));
   const silent = silentMembers(info, context);
   const isOffEnsemble =
     isOnEnsemble(info) && !copies.some(({ state }) => !state.later) && !isAwaited(info, silent);
@@ -110,7 +159,9 @@ export function judgeSegment(
     copiesWanted,
     evidence: info.installed,
     missing: gaps.flatMap((gap) => [
-      ...without(gap, lost).map((span) => missing(span, false)),
+      ...without(gap, lost)
+        .flatMap((span) => ownPart(span, info.start, info.stripe))
+        .map((span) => missing(span, false)),
       ...within(gap, lost).map((span) => missing(span, true)),
     ]),
     trimmed: absent.flatMap((gap) => within(gap, below)),
@@ -161,6 +212,11 @@ function lowestHeld(copies: readonly Copy[], span: { from: Position; to: Positio
   return first.to < span.to ? first.to : undefined;
 }
 
+/** Returns the entry of a segment's `copies` that lists a later copy. */
+export function toLaterCopy({ serverId, storeId, state }: Copy, location: Location): NodesetMember {
+  return { serverId, storeId, location, ...(state.stripe && { stripe: state.stripe.index }) };
+}
+
 /** The copies that may serve entries: those of nodeset members, and later copies. */
 function giving(info: LogletInfo): Copy[] {
   const stores = new Set(info.nodeset.map((member) => member.storeId));
@@ -200,7 +256,19 @@ function wholeCopies(
   return copies.filter((copy) => lacks(copy).length === 0).length;
 }
 
-/** The parts of a span that no copy holds intact, ascending. */
+/** Like `uncovered`, for the copies of a loglet whose stripes may have separate nodesets. */
+export function uncoveredInAnyStripe(
+  span: Span,
+  { nodeset, start }: Pick<LogletInfo, 'nodeset' | 'start'>,
+  copies: readonly Copy[],
+): Span[] {
+  const gaps = storedStripes(nodeset).flatMap((stripe) =>
+    uncovered(span, copiesOf(copies, stripe)).flatMap((gap) => ownPart(gap, start, stripe)),
+  );
+  return union(gaps);
+}
+
+/** The parts of a span that no copy holds intact, ascending. All copies must hold the same stripe. */
 export function uncovered(
   span: { from: Position; to: Position },
   copies: readonly Copy[],

@@ -1,9 +1,8 @@
-import { type Span, spanAt } from '../../core/archive.ts';
+import { positionsIn, type Span, spanAt, union } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { crc32c } from '../../core/codec/common.ts';
-import { largest, smallest } from '../../core/compare.ts';
+import { largest, omitUndefined, smallest } from '../../core/compare.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
-import { joined } from '../../core/reconstruct/segments.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 
@@ -13,6 +12,8 @@ const LISTED = 1_000;
 
 export interface CopySpan {
   readonly serverId: ServerId;
+  /** Set if the copy holds only one stripe. */
+  readonly stripe?: number | undefined;
   /** The range that the store reports holding. */
   readonly from: Position;
   readonly to: Position;
@@ -58,14 +59,21 @@ export async function compareCopies(
     different: [],
     nowhere: [],
   };
-  const spans = joined(copies.filter((copy) => copy.from < copy.to).map(({ from, to }) => ({ from, to })));
-  let positions = 0n;
-  for (const { from: start, to: end = start } of spans) {
-    positions += end - start;
-    await compareSpan(servers, { logletId, copies, from: start, to: end }, tally);
+  const heldBy = (some: readonly CopySpan[]): Span[] => union(some.map(({ from, to }) => ({ from, to })));
+  // Copies of different stripes have no entry in common.
+  for (const stripe of new Set(copies.map((copy) => copy.stripe))) {
+    const alike = copies.filter((copy) => copy.stripe === stripe);
+    for (const span of heldBy(alike)) await compareSpan(servers, { logletId, copies: alike, ...span }, tally);
   }
+  const positions = positionsIn(heldBy(copies));
   const read = copies.filter((copy) => copy.from < copy.to && !tally.stopped.has(copy.serverId)).length;
-  return { ...tally, copies: read, positions };
+  return {
+    ...tally,
+    different: union(tally.different),
+    nowhere: union(tally.nowhere),
+    copies: read,
+    positions,
+  };
 }
 
 interface Window extends Span {
@@ -138,7 +146,7 @@ async function compareWindow(
   const reads = await Promise.all(
     asked.map(async (copy) => {
       const clipped = common(copy, { from, to });
-      const read = await readWindow(servers, { serverId: copy.serverId, logletId }, clipped);
+      const read = await readWindow(servers, { ...copy, logletId }, clipped);
       note(tally, copy.serverId, read);
       return { from: clipped.from, digests: read.digests };
     }),
@@ -196,7 +204,7 @@ interface WindowRead {
  */
 async function readWindow(
   servers: ReadonlyMap<ServerId, LogServer>,
-  copy: { readonly serverId: ServerId; readonly logletId: LogletId },
+  copy: Pick<CopySpan, 'serverId' | 'stripe'> & { readonly logletId: LogletId },
   { from, to }: { readonly from: Position; readonly to: Position },
 ): Promise<WindowRead> {
   const digests: (string | undefined)[] = [];
@@ -209,7 +217,14 @@ async function readWindow(
   };
   while (next < to) {
     const [reply] = await askAll(servers, [copy.serverId], (server) =>
-      server.read({ logletId: copy.logletId, from: next, to, maxBytes: CHUNK_BYTES, uncommitted: true }),
+      server.read({
+        logletId: copy.logletId,
+        from: next,
+        to,
+        maxBytes: CHUNK_BYTES,
+        uncommitted: true,
+        ...omitUndefined({ stripe: copy.stripe }),
+      }),
     );
     if (reply?.kind === 'no' && reply.refusal.code === 'corrupt') isDamaged();
     else if (reply?.kind !== 'yes' || reply.value.entries.length === 0)

@@ -7,7 +7,7 @@ import { givenUpIn, type Holding, listHoldings } from '../../core/reconstruct/ho
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import type { Reply } from '../../log/askAll.ts';
 import type { LogServer, StoppedServer } from '../../log/LogServer.ts';
-import { readCopy } from '../../log/loglets/readCopy.ts';
+import { readCopy, readStripes, type Sources } from '../../log/loglets/readCopy.ts';
 import type { Cluster } from './cluster.ts';
 import { observe } from './observe.ts';
 
@@ -41,25 +41,23 @@ export async function* heldLines(
 
 async function* readEntries(
   servers: Readers,
-  { logletId, servers: serverIds, from, to }: Holding,
+  { logletId, servers: serverIds, from, to, stripes }: Holding,
   { missing }: Written,
 ): AsyncGenerator<Entry> {
+  const sources = { servers, serverIds, logletId };
   for (let next = from; next < to; ) {
-    const chunk = await readCopy(
-      { servers, serverIds, logletId },
-      {
-        from: next,
-        to,
-        determined: true,
-        givenUp: true,
-      },
-    );
+    const request = { from: next, to, determined: true, givenUp: true };
+    const chunk = await (stripes === undefined
+      ? readCopy(sources, request)
+      : readStripes(new Array<Sources>(stripes.count).fill(sources), stripes.start, request));
     if (chunk.read === 'entries') {
       yield* chunk.entries;
       next += BigInt(chunk.entries.length);
       continue;
     }
-    const until = chunk.damaged ? next + 1n : firstHeldAbove(chunk.replies, next, to);
+    // If one stripe lacks a position, another stripe may still hold the next one.
+    const until =
+      chunk.damaged || stripes !== undefined ? next + 1n : firstHeldAbove(chunk.replies, next, to);
     const last = missing.at(-1);
     if (last?.to === next) last.to = until;
     else missing.push({ from: next, to: until });

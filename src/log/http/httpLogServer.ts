@@ -16,6 +16,7 @@ import type {
   LogServer,
   PausedLoglet,
   SealedLoglet,
+  StripePart,
 } from '../LogServer.ts';
 import { decodeFrame, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
@@ -184,7 +185,12 @@ export class HttpLogServer implements LogServer {
   }
 
   async store(request: Parameters<LogServer['store']>[0]): ReturnType<LogServer['store']> {
-    const call = this.#framed('store', request.logletId, request.knownCommitted, request.entries);
+    const call = this.#framed(
+      `store${stripeQuery('?', request.stripe)}`,
+      request.logletId,
+      request.knownCommitted,
+      request.entries,
+    );
     return decodeAnswer(call, localTailSchema, await this.#transport.ask(call));
   }
 
@@ -202,7 +208,7 @@ export class HttpLogServer implements LogServer {
     const { logletId, from, to, maxBytes, uncommitted, givenUp } = request;
     const limit = maxBytes === undefined ? '' : `&maxBytes=${maxBytes}`;
     const behind = givenUp === true ? '&givenUp=true' : '';
-    const asked = `from=${from}&to=${to}${limit}&uncommitted=${uncommitted === true}${behind}`;
+    const asked = `from=${from}&to=${to}${limit}&uncommitted=${uncommitted === true}${behind}${stripeQuery('&', request.stripe)}`;
     const call = this.#reading('read', `/v1/loglets/${logletId}/entries?${asked}`);
     const reply = await this.#transport.ask(call);
     if (reply.status === 409) return decodeAnswer(call, z.never(), reply);
@@ -218,7 +224,9 @@ export class HttpLogServer implements LogServer {
   }
 
   /** Queued appends to the same loglet share one request and its outcome. */
-  append(logletId: LogletId, payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
+  append(logletId: LogletId, payloads: readonly Uint8Array[], part?: StripePart): Promise<AppendOutcome> {
+    if (part !== undefined)
+      return this.#append(logletId, payloads, `?stripe=${part.stripe}&from=${part.from}&count=${part.count}`);
     let appends = this.#appends.get(logletId);
     if (appends === undefined) {
       appends = new Batcher({ send: (batch) => this.#appendAll(logletId, batch), weigh });
@@ -241,19 +249,29 @@ export class HttpLogServer implements LogServer {
     });
   }
 
-  async #append(logletId: LogletId, payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
+  async #append(logletId: LogletId, payloads: readonly Uint8Array[], query = ''): Promise<AppendOutcome> {
     const entries = payloads.map((payload, at) => ({
       position: BigInt(at),
       payload,
       crc: crc32c(payload),
     }));
     // Wait longer than the sequencer waits for a quorum, because its response is more informative than a timeout here.
-    const call = { ...this.#framed('append', logletId, 0n, entries), timeoutMs: this.#appendTimeoutMs };
+    const call = {
+      ...this.#framed(`append${query}`, logletId, 0n, entries),
+      timeoutMs: this.#appendTimeoutMs,
+    };
     return decode(call, appendOutcomeSchema, await this.#transport.ask(call));
   }
 
-  async acknowledgedTail(logletId: LogletId): Promise<Answer<{ readonly tail: Position }>> {
-    const call = this.#reading('acknowledged tail', `/v1/loglets/${logletId}/acknowledged-tail`);
+  reserve(logletId: LogletId, count: number): Promise<Answer<{ readonly from: Position }>> {
+    return this.#json('reserve', { logletId, count });
+  }
+
+  async acknowledgedTail(logletId: LogletId, stripe?: number): Promise<Answer<{ readonly tail: Position }>> {
+    const call = this.#reading(
+      'acknowledged tail',
+      `/v1/loglets/${logletId}/acknowledged-tail${stripeQuery('?', stripe)}`,
+    );
     return decodeAnswer(call, tailSchema, await this.#transport.ask(call));
   }
 
@@ -323,6 +341,10 @@ export class HttpLogServer implements LogServer {
       changes: true,
     };
   }
+}
+
+function stripeQuery(separator: '?' | '&', stripe: number | undefined): string {
+  return stripe === undefined ? '' : `${separator}stripe=${stripe}`;
 }
 
 /** A server's answer for one loglet, in a call that covers many. */

@@ -5,6 +5,8 @@ import type { Loglet } from './Loglet.ts';
 import { NativeLoglet } from './native.ts';
 import { chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodeset.ts';
 import { LogletStores, type Servers } from './stores.ts';
+import { StripedLoglet } from './striped.ts';
+import { chooseStripes } from './stripedNodeset.ts';
 import { chooseEnsemble } from './zookeeper.ts';
 
 interface Kind {
@@ -19,10 +21,7 @@ interface WritableKind extends Kind {
 /** The kinds of loglet that a chain may contain. */
 export const LOGLET_KINDS: Readonly<Record<LogletKind, WritableKind> & { archive: Kind }> = {
   native: { open: (segment, servers) => new NativeLoglet(segment, servers), place: chooseNodeset },
-  striped: {
-    open: (segment, servers) => new NativeLoglet(segment, servers),
-    place: () => ({ choice: 'none', problems: ['Striped loglets are not available.'] }),
-  },
+  striped: { open: (segment, servers) => new StripedLoglet(segment, servers), place: chooseStripes },
   // An ensemble is a single store that also assigns the positions, so a client uses it like a native loglet.
   zookeeper: { open: (segment, servers) => new NativeLoglet(segment, servers), place: chooseEnsemble },
   archive: { open: (segment, servers, source) => new ArchiveLoglet(segment, servers, source) },

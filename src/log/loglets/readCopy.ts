@@ -1,6 +1,7 @@
 import type { Entry } from '../../core/chain.ts';
 import { crc32c } from '../../core/codec/common.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import { nextOwn, stripeAt } from '../../core/stripes.ts';
 import { askAll, type Reply } from '../askAll.ts';
 import type { Answer, LogServer } from '../LogServer.ts';
 
@@ -22,13 +23,15 @@ export interface Sources {
   /** The servers, in the order in which they are tried. */
   readonly serverIds: readonly ServerId[];
   readonly logletId: LogletId;
+  /** The stripe that these copies hold, if they hold only one. The entries then include its placeholders. */
+  readonly stripe?: number | undefined;
 }
 
 export type LogletRead =
   | {
       readonly read: 'entries';
       readonly entries: readonly Entry[];
-      /** The server that supplied the entries. Absent if they came from the repository. */
+      /** The server that supplied the entries, or the first of them. Absent if they came from the repository. */
       readonly from?: ServerId;
     }
   /**
@@ -49,12 +52,49 @@ export async function readCopy(sources: Sources, request: ReadRequest): Promise<
   return { read: 'none', replies, damaged };
 }
 
+/**
+ * Reads the next entries of a loglet whose stripes have separate nodesets, up to the first position that its stripe
+ * does not supply. `stripes` lists the sources of each stripe.
+ */
+export async function readStripes(
+  stripes: readonly Sources[],
+  start: Position,
+  request: ReadRequest,
+): Promise<LogletRead> {
+  const count = stripes.length;
+  const reads = await Promise.all(
+    stripes.map(async (sources, index) => {
+      const from = nextOwn(request.from, start, { index, count });
+      return from < request.to
+        ? await readCopy({ ...sources, stripe: index }, { ...request, from })
+        : undefined;
+    }),
+  );
+  const first = reads[stripeAt(request.from, start, count)] ?? { read: 'none', replies: [], damaged: false };
+  if (first.read === 'none') return first;
+  const entries: Entry[] = [];
+  for (let position = request.from; ; position += 1n) {
+    const read = reads[stripeAt(position, start, count)];
+    const own = read?.read === 'entries' ? read.entries : [];
+    const entry = own[0] && own[Number(position - own[0].position)];
+    if (entry === undefined) return { ...first, entries };
+    entries.push(entry);
+  }
+}
+
 async function readOne(
   server: Pick<LogServer, 'read'>,
-  { logletId }: Sources,
+  { logletId, stripe }: Sources,
   { from, to, determined, givenUp }: ReadRequest,
 ): Promise<Answer<readonly Entry[]>> {
-  const request = { logletId, from, to, maxBytes: CHUNK_BYTES, ...(givenUp && { givenUp }) };
+  const request = {
+    logletId,
+    from,
+    to,
+    maxBytes: CHUNK_BYTES,
+    ...(givenUp && { givenUp }),
+    ...(stripe !== undefined && { stripe }),
+  };
   const answer = await server.read(determined ? { ...request, uncommitted: true } : request);
   if (!answer.ok) return answer;
   const { entries, knownCommitted } = answer.value;

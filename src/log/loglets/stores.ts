@@ -5,9 +5,10 @@ import { DrError, PortError } from '../../core/errors.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState, LogTrim } from '../../core/logletState.ts';
+import { copiesOf, membersOf, separateStripes, storedStripes } from '../../core/stripes.ts';
 import { agreed, askAll, type Reply } from '../askAll.ts';
 import type { Answer, LogServer } from '../LogServer.ts';
-import { type LogletRead, type ReadRequest, readCopy, type Sources } from './readCopy.ts';
+import { type LogletRead, type ReadRequest, readCopy, readStripes, type Sources } from './readCopy.ts';
 
 /** One store's copy of a loglet. Its descriptor has been checked against the chain's segment. */
 export interface Copy {
@@ -106,6 +107,14 @@ export class LogletStores {
 
   /** Reads at least one entry, starting at `from`, from any copy that has it. */
   async read(request: ReadRequest): Promise<LogletRead> {
+    const { nodeset, copies = [], start } = this.segment;
+    if (separateStripes(nodeset) !== undefined) {
+      const stripes = storedStripes(nodeset).map((stripe) => membersOf([...nodeset, ...copies], stripe));
+      const sources = stripes.map((members) =>
+        this.#sources([...new Set(members.map(({ serverId }) => serverId))]),
+      );
+      return await readStripes(sources, start, request);
+    }
     const holders = this.holders();
     const order =
       this.#preferred === undefined
@@ -122,8 +131,10 @@ export class LogletStores {
     lagging: readonly Copy[],
     source: { copies: readonly Copy[]; tail: Position },
   ): Promise<Answer<LogletState>> {
-    const sources = this.#sources(source.copies.map((copy) => copy.serverId));
-    let from = lagging.find((copy) => copy.serverId === target.serverId)?.state.localTail ?? source.tail;
+    const state = lagging.find((copy) => copy.serverId === target.serverId)?.state;
+    const peers = copiesOf(source.copies, state?.stripe).map((copy) => copy.serverId);
+    const sources = { ...this.#sources(peers), stripe: state?.stripe?.index };
+    let from = state?.localTail ?? source.tail;
     for (;;) {
       // Any copy will do, because a single sequencer assigned each position once, so all copies of a loglet agree.
       const chunk = await readCopy(sources, { from, to: source.tail, determined: true });

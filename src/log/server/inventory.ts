@@ -11,7 +11,7 @@ import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { assertExists, stateOf, toBareState } from './machine/commands.ts';
 import type { CheckedRecord, LogStore } from './store.ts';
-import { ignoreCorruption } from './store.ts';
+import { entryOf, ignoreCorruption } from './store.ts';
 
 const PAGE = 256;
 
@@ -158,7 +158,7 @@ async function* checkedRecord(
       position = listed.to - 1n;
       continue;
     }
-    const entry = store.entry(before.copy, position);
+    const entry = entryOf(store, before, position);
     if (entry === undefined || crc32c(entry.payload) !== entry.crc) {
       broken.push(position);
       await check.note(logletId, position);

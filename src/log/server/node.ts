@@ -29,6 +29,7 @@ import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import { digest, type ReadRequest, read, states } from './machine/read.ts';
 import { Sequencers } from './sequencers.ts';
 import type { LogStore, ServerRecord } from './store.ts';
+import { StripeMerger } from './stripeMerger.ts';
 
 type InventoryQuery = NonNullable<Parameters<LogServer['inventory']>[0]>;
 
@@ -54,6 +55,7 @@ export class LogServerNode implements LogServer {
   readonly sequencers: Sequencers;
   readonly #store: LogStore;
   readonly #commands: GroupCommit;
+  readonly #merger: StripeMerger;
   readonly #software: string;
   readonly #clock: Clock;
   readonly #connect: NodeOptions['connect'];
@@ -66,6 +68,11 @@ export class LogServerNode implements LogServer {
     this.serverId = options.store.server().serverId;
     this.incarnation = incarnation(options.random.uuid());
     this.#commands = new GroupCommit(options.store, options.observe);
+    this.#merger = new StripeMerger({
+      view: this.#commands.view,
+      clock: options.clock,
+      store: (request) => this.store(request),
+    });
     this.sequencers = new Sequencers({
       view: this.#commands.view,
       self: this.serverId,
@@ -158,13 +165,13 @@ export class LogServerNode implements LogServer {
 
   async seal(generation: Generation, logletIds: readonly LogletId[]): Promise<SealedLoglet[]> {
     const sealed = await this.#submit('seal', { generation, logletIds });
-    for (const { logletId, answer } of sealed) if (answer.ok) this.sequencers.sealed(logletId);
+    for (const { logletId, answer } of sealed) if (answer.ok) this.#sealed(logletId);
     return sealed;
   }
 
   async close(generation: Generation, logletId: LogletId, close: CloseRecord): Promise<Answer<LogletState>> {
     const answer = await this.#submit('close', { generation, logletId, close });
-    if (answer.ok) this.sequencers.sealed(logletId);
+    if (answer.ok) this.#sealed(logletId);
     return answer;
   }
 
@@ -190,7 +197,8 @@ export class LogServerNode implements LogServer {
     return states(this.#store, logletIds);
   }
 
-  store(request: Commands['store']): Promise<Replies['store']> {
+  store({ stripe, ...request }: Commands['store']): Promise<Replies['store']> {
+    if (stripe !== undefined) return this.#merger.store(stripe, request);
     return this.#submit('store', request, sizeOf(request.entries));
   }
 
@@ -202,12 +210,16 @@ export class LogServerNode implements LogServer {
     return this.#noting(request.logletId, digest(this.#commands.view, request));
   }
 
-  async append(logletId: LogletId, payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
-    return this.sequencers.append(logletId, payloads);
+  async append(...args: Parameters<LogServer['append']>): Promise<AppendOutcome> {
+    return this.sequencers.append(...args);
   }
 
-  async acknowledgedTail(logletId: LogletId): Promise<Answer<{ readonly tail: Position }>> {
-    return this.sequencers.acknowledgedTail(logletId);
+  async reserve(logletId: LogletId, count: number): Promise<Answer<{ readonly from: Position }>> {
+    return this.sequencers.reserve(logletId, count);
+  }
+
+  async acknowledgedTail(logletId: LogletId, stripe?: number): Promise<Answer<{ readonly tail: Position }>> {
+    return this.sequencers.acknowledgedTail(logletId, stripe);
   }
 
   async pause(...[pauseId, logletIds, forMs]: Parameters<LogServer['pause']>): Promise<PausedLoglet[]> {
@@ -226,6 +238,11 @@ export class LogServerNode implements LogServer {
     await this.sequencers.drain();
     await this.#commands.idle();
     await this.#store.close();
+  }
+
+  #sealed(logletId: LogletId): void {
+    this.sequencers.sealed(logletId);
+    this.#merger.advance(logletId);
   }
 
   /** Returns the answer unchanged, after recording any entry that failed its checksum. */

@@ -5,8 +5,10 @@ import type { Descriptor } from '../../core/descriptor.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { containsCommitQuorum, type QuorumSystem, quorumSystem } from '../../core/quorum.ts';
+import { replicaGroups, separateStripes } from '../../core/stripes.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { Answer, AppendOutcome, LogServer, Refusal } from '../LogServer.ts';
+import { EntryWindow } from './entryWindow.ts';
 import { type FeedSource, StoreFeed } from './storeFeed.ts';
 
 export interface SequencerOptions {
@@ -18,6 +20,8 @@ export interface SequencerOptions {
   readonly appendTimeoutMs: number;
   /** Back-pressure: appends are refused while more than this many bytes are queued. */
   readonly queueBytes: number;
+  /** Set if this is the sequencer of one stripe of a striped loglet. */
+  readonly stripe?: number;
 }
 
 interface Waiter {
@@ -53,6 +57,9 @@ const STORE_BATCH = { bytes: 1024 * 1024, entries: LIMITS.batchEntries };
  */
 export class Sequencer implements FeedSource {
   readonly logletId: LogletId;
+  readonly sharedStripe: number | undefined;
+  /** The stripe that this sequencer's stores hold, if they hold only one. */
+  protected readonly separateStripe: number | undefined;
   readonly #options: SequencerOptions;
   readonly #quorums: QuorumSystem;
   readonly #window: EntryWindow;
@@ -62,6 +69,8 @@ export class Sequencer implements FeedSource {
   readonly #stopping = new AbortController();
   #waiters: Waiter[] = [];
   #acknowledged: Position;
+  /** Equal to `#acknowledged`, unless other stripes have their own nodesets and may be behind. */
+  #committed: Position;
   #watching = false;
   #stopped: Refusal | undefined;
   #settled: () => void = () => {};
@@ -72,10 +81,18 @@ export class Sequencer implements FeedSource {
     const { start } = descriptor;
     this.logletId = descriptor.logletId;
     this.#options = options;
-    this.#quorums = quorumSystem(descriptor.durability, descriptor.nodeset);
+    const isSeparate = separateStripes(descriptor.nodeset) !== undefined;
+    this.sharedStripe = isSeparate ? undefined : options.stripe;
+    this.separateStripe = isSeparate ? options.stripe : undefined;
+    const nodeset = replicaGroups(descriptor.nodeset)[this.separateStripe ?? 0] ?? [];
+    this.#quorums = quorumSystem(
+      descriptor.durability,
+      nodeset.map(({ serverId, location }) => ({ serverId, location })),
+    );
     this.#window = new EntryWindow(start);
     this.#acknowledged = start;
-    this.#feeds = descriptor.nodeset.map(
+    this.#committed = start;
+    this.#feeds = nodeset.map(
       ({ serverId }) =>
         new StoreFeed({
           serverId,
@@ -86,7 +103,7 @@ export class Sequencer implements FeedSource {
           signal: this.#stopping.signal,
         }),
     );
-    for (const feed of this.#feeds) feed.run().catch((error: unknown) => this.#broken(error));
+    for (const feed of this.#feeds) feed.run().catch((error: unknown) => this.broken(error));
   }
 
   /** Why the sequencer no longer accepts appends, or `undefined` while it does. */
@@ -94,21 +111,29 @@ export class Sequencer implements FeedSource {
     return this.#stopped;
   }
 
-  append(payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
-    if (this.#stopped) return Promise.resolve({ outcome: 'rejected', refusal: this.#stopped });
+  /** Why an append would be rejected now, or `undefined` if it would be accepted. */
+  protected refusal(): Refusal | undefined {
+    if (this.#stopped) return this.#stopped;
     if (this.#window.sizeBytes > this.#options.queueBytes) this.#release();
     if (this.#window.sizeBytes > this.#options.queueBytes || this.#waiters.length >= LIMITS.batchEntries)
-      return Promise.resolve({
-        outcome: 'rejected',
-        refusal: { code: 'full', detail: `the sequencer of ${this.logletId} has too many pending appends` },
-      });
+      return { code: 'full', detail: `the sequencer of ${this.logletId} has too many pending appends` };
+    return undefined;
+  }
+
+  append(payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
+    const refusal = this.refusal();
+    return refusal ? Promise.resolve({ outcome: 'rejected', refusal }) : this.replicate(payloads);
+  }
+
+  /** Gives the payloads the next positions, and resolves once they are on a commit quorum or the sequencer stops. */
+  protected replicate(payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
     const from = this.#window.end;
-    for (const payload of payloads) this.#window.push(payload, crc32c(payload));
+    for (const payload of payloads) this.#window.push(payload, payload.length === 0 ? 0 : crc32c(payload));
     const outcome = new Promise<AppendOutcome>((resolve) => {
       this.#waiters.push({ from, end: this.#window.end, resolve });
     });
     this.#wakeAll();
-    if (!this.#watching) this.#watch().catch((error: unknown) => this.#broken(error));
+    if (!this.#watching) this.#watch().catch((error: unknown) => this.broken(error));
     return outcome;
   }
 
@@ -167,7 +192,7 @@ export class Sequencer implements FeedSource {
     });
     const pause = { id, at: this.#window.end, over: new AbortController(), settle, settled };
     this.#pause = pause;
-    if (this.#acknowledged >= pause.at) settle();
+    if (this.#committed >= pause.at) settle();
     const timeUp = () => {
       if (this.#pause === pause) this.#endPause();
     };
@@ -189,6 +214,23 @@ export class Sequencer implements FeedSource {
     return this.#acknowledged;
   }
 
+  committed(): Position {
+    return this.#committed;
+  }
+
+  /** Called when this sequencer's stores have made more positions durable. */
+  protected advanced(acknowledged: Position): void {
+    this.commit(acknowledged);
+  }
+
+  /** Records that every position of the loglet below this one is durable. The stores may then serve them. */
+  protected commit(below: Position): void {
+    if (below <= this.#committed) return;
+    this.#committed = below;
+    if (this.#pause !== undefined && below >= this.#pause.at) this.#pause.settle();
+    this.#wakeAll();
+  }
+
   /**
    * Entries for a store that lags far behind are read from this server's own copy, so that memory use stays bounded.
    */
@@ -203,6 +245,7 @@ export class Sequencer implements FeedSource {
       to: this.#window.base,
       maxBytes: STORE_BATCH.bytes,
       uncommitted: true,
+      ...(this.separateStripe !== undefined && { stripe: this.separateStripe }),
     });
     return answer?.ok ? answer.value.entries : [];
   }
@@ -219,9 +262,8 @@ export class Sequencer implements FeedSource {
       waiter?.resolve({ outcome: 'acknowledged', from: waiter.from });
     }
     if (this.#waiters.length === 0) this.#settled();
-    if (this.#pause !== undefined && acknowledged >= this.#pause.at) this.#pause.settle();
     this.#release();
-    this.#wakeAll();
+    this.advanced(acknowledged);
   }
 
   /**
@@ -232,8 +274,7 @@ export class Sequencer implements FeedSource {
     this.#full.add(server);
     const others = this.#feeds.map((feed) => feed.serverId).filter((id) => !this.#full.has(id));
     if (containsCommitQuorum(this.#quorums, new Set(others))) return;
-    const { incarnation } = this.#options.descriptor.sequencer;
-    this.stop({ code: 'sequencerGone', incarnation }, `the disk of ${[...this.#full].join(', ')} is full`);
+    this.giveUp(`the disk of ${[...this.#full].join(', ')} is full`);
   }
 
   fatal(refusal: Refusal, server: ServerId): void {
@@ -281,71 +322,24 @@ export class Sequencer implements FeedSource {
       } catch {
         break;
       }
-      if (this.#waiters[0] === oldest) this.#timedOut();
+      if (this.#waiters[0] === oldest)
+        this.giveUp(`no commit quorum within ${this.#options.appendTimeoutMs} ms`);
     }
     this.#watching = false;
   }
 
-  #timedOut(): void {
+  /** Stops the sequencer because it cannot continue. Clients then move the log to a new loglet. */
+  protected giveUp(reason: string): void {
     const { incarnation } = this.#options.descriptor.sequencer;
-    const reason = `no commit quorum within ${this.#options.appendTimeoutMs} ms`;
     this.stop({ code: 'sequencerGone', incarnation }, reason);
   }
 
-  #broken(error: unknown): void {
-    const { incarnation } = this.#options.descriptor.sequencer;
-    this.stop({ code: 'sequencerGone', incarnation }, `the sequencer failed: ${String(error)}`);
-  }
-}
-
-/** The entries that a sequencer still keeps, consecutive in [base, end). */
-class EntryWindow {
-  #entries: Entry[] = [];
-  #base: Position;
-  #sizeBytes = 0;
-
-  constructor(base: Position) {
-    this.#base = base;
+  protected broken(error: unknown): void {
+    this.giveUp(`the sequencer failed: ${String(error)}`);
   }
 
-  get base(): Position {
-    return this.#base;
-  }
-
-  get end(): Position {
-    return this.#base + BigInt(this.#entries.length);
-  }
-
-  get sizeBytes(): number {
-    return this.#sizeBytes;
-  }
-
-  push(payload: Uint8Array, crc: number): void {
-    this.#entries.push({ position: this.end, payload, crc });
-    this.#sizeBytes += payload.length;
-  }
-
-  /** As many entries from `from` on as fit within the limits, but at least one if any exists. */
-  slice(from: Position, limits: { readonly bytes: number; readonly entries: number }): Entry[] {
-    const first = Number(from - this.#base);
-    const taken: Entry[] = [];
-    let room = limits.bytes;
-    for (const entry of this.#entries.slice(first, first + limits.entries)) {
-      room -= entry.payload.length;
-      if (taken.length > 0 && room < 0) break;
-      taken.push(entry);
-    }
-    return taken;
-  }
-
-  /**
-   * Drops the entries below a position once they make up half of the window, which keeps the amortized cost per entry
-   * constant.
-   */
-  release(below: Position): void {
-    const count = Number(below - this.#base);
-    if (count <= 0 || count * 2 < this.#entries.length) return;
-    for (const entry of this.#entries.splice(0, count)) this.#sizeBytes -= entry.payload.length;
-    this.#base = below;
+  /** Aborted when the sequencer stops. */
+  protected get signal(): AbortSignal {
+    return this.#stopping.signal;
   }
 }

@@ -3,6 +3,7 @@ import type { Descriptor } from '../../core/descriptor.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/logletState.ts';
+import { isOwn, placeholder } from '../../core/stripes.ts';
 
 /** A store's record of itself, first written when the store is formatted. */
 export interface ServerRecord extends Omit<ServerStatus, 'incarnation' | 'software' | 'room'> {
@@ -81,6 +82,15 @@ export class StoreFullError extends Error {
     super(detail);
     this.name = 'StoreFullError';
   }
+}
+
+/** Returns an entry of a copy, unverified. In a copy of one stripe, the other stripes' positions are placeholders. */
+export function entryOf(
+  view: Pick<View, 'entry'>,
+  held: LogletRecord,
+  position: Position,
+): Entry | undefined {
+  return isOwn(position, held.start, held.stripe) ? view.entry(held.copy, position) : placeholder(position);
 }
 
 /** Runs a synchronous look-up, and returns `undefined` if the record is damaged. */

@@ -7,9 +7,12 @@ import type { Answer, LogServer, Refusal } from '../LogServer.ts';
 /** The sequencer, as a feed sees it. */
 export interface FeedSource {
   readonly logletId: LogletId;
+  /** The sequencer's stripe, if the sequencers of several stripes write to the same stores. */
+  readonly sharedStripe: number | undefined;
   /** The position below which entries may be sent: the next one to be assigned, or the start of the current pause. */
   end(): Position;
-  acknowledged(): Position;
+  /** Every position of the loglet below this one is durable. */
+  committed(): Position;
   /** Consecutive entries from a position on. Empty if they are currently not available from any source. */
   entriesFrom(position: Position): Promise<readonly Entry[]>;
   /** The store holds everything below this position. */
@@ -70,7 +73,7 @@ export class StoreFeed {
   async run(): Promise<void> {
     while (!this.#signal.aborted) {
       if (this.#cursor < this.#source.end()) await this.#send();
-      else if (this.#told < this.#source.acknowledged()) await this.#flushWhenIdle();
+      else if (this.#told < this.#source.committed()) await this.#flushWhenIdle();
       else await this.#woken();
     }
   }
@@ -93,14 +96,19 @@ export class StoreFeed {
   }
 
   async #send(): Promise<void> {
-    const knownCommitted = this.#source.acknowledged();
+    const knownCommitted = this.#source.committed();
     const wanted = this.#cursor < this.#source.end();
     const entries = wanted ? await this.#source.entriesFrom(this.#cursor).catch(() => []) : [];
     const server = this.#connect();
     if (server === undefined || (wanted && entries.length === 0)) return this.#pause();
     try {
-      const { logletId } = this.#source;
-      const answer = await server.store({ logletId, entries, knownCommitted });
+      const { logletId, sharedStripe: stripe } = this.#source;
+      const answer = await server.store({
+        logletId,
+        entries,
+        knownCommitted,
+        ...(stripe !== undefined && { stripe }),
+      });
       if (!this.#signal.aborted) await this.#take(answer, entries, knownCommitted);
     } catch (error) {
       if (!isPortError(error)) throw error;

@@ -10,6 +10,7 @@ import {
   serverIdSchema,
   spanSchema,
   storeIdSchema,
+  stripeSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
 import {
@@ -46,6 +47,8 @@ export const refusalSchema = z.discriminatedUnion('code', [
   z.strictObject({ code: z.literal('corrupt'), position: positionSchema }),
   z.strictObject({ code: z.literal('sequencerGone'), incarnation: incarnationSchema }),
   z.strictObject({ code: z.literal('notPaused') }),
+  /** The request names a stripe that this copy or process does not have, or fails to name the one that it has. */
+  z.strictObject({ code: z.literal('wrongStripe') }),
   z.strictObject({ code: z.literal('full'), detail: z.string() }),
 ]);
 
@@ -153,6 +156,7 @@ export const JSON_CALLS = {
       close: closeRecordSchema,
       from: positionSchema,
       lost: z.array(spanSchema).max(LIMITS.corruptPerCopy).exactOptional(),
+      stripe: stripeSchema.exactOptional(),
     }),
     reply: logletStateSchema,
   },
@@ -213,6 +217,12 @@ export const JSON_CALLS = {
       sha256: digestSchema,
     }),
   },
+  reserve: {
+    role: 'append',
+    summary: 'Assign consecutive positions in a striped loglet.',
+    body: z.strictObject({ logletId, count: z.number().int().min(1).max(LIMITS.batchEntries) }),
+    reply: z.strictObject({ from: positionSchema }),
+  },
   pause: {
     role: 'operate',
     summary: 'Pause appends to these loglets, which may belong to many logs, for a restore point.',
@@ -240,7 +250,21 @@ export const generationQuerySchema = z.strictObject({
   generation: z.coerce.number().int().min(1).max(Number.MAX_SAFE_INTEGER),
   recoveryId: generationSchema.shape.recoveryId,
 });
+const stripe = z.coerce
+  .number()
+  .int()
+  .min(0)
+  .max(LIMITS.stripes - 1)
+  .exactOptional();
+export const stripeQuerySchema = z.object({ stripe });
+/** The three parameters describe one stripe's part of a batch, and are given together or not at all. */
+export const appendQuerySchema = z.object({
+  stripe,
+  from: positionSchema.exactOptional(),
+  count: z.coerce.number().int().min(1).max(LIMITS.batchEntries).exactOptional(),
+});
 export const readQuerySchema = z.strictObject({
+  stripe,
   from: positionSchema,
   to: positionSchema,
   maxBytes: z.coerce.number().int().min(1).exactOptional(),

@@ -1,7 +1,7 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
 import type { Durability } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
+import { type LogId, logletId, type ServerId } from '../../core/ids.ts';
 import { assertRoom } from '../../core/registerSize.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { type Cluster, logContext } from '../../engines/native/cluster.ts';
@@ -14,6 +14,7 @@ import {
 } from '../../log/client/reconfigure/provision.ts';
 import { contradicted } from '../../log/client/reconfigure/seal.ts';
 import { storesOf } from '../../log/loglets/kinds.ts';
+import { findOutdatedServers } from '../../log/loglets/striped.ts';
 import { type Placement, toPlacement } from './placement.ts';
 
 /** The operator's requirements for the successor loglet. */
@@ -63,6 +64,11 @@ async function preview(
   const ctx = logContext(cluster, chain.logId);
   const live = await probeServers(ctx, chain.clusterId);
   stopIfLater(live, chain.generation);
+  const outdated =
+    request.kind === 'striped'
+      ? await findOutdatedServers(cluster.logServers, logletId(ctx.random.ulid()))
+      : '';
+  if (outdated !== '') return { problem: `Every server must support striped loglets: ${outdated}.` };
   try {
     // A policy change takes two reconfigurations: the first loglet allows the policy that the second one uses.
     // The same is true of a move to an ensemble that was configured after the last loglet was created.

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { without } from '../../core/archive.ts';
+import { type Span, union, without } from '../../core/archive.ts';
 import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
 import {
   type Frozen,
@@ -19,6 +19,7 @@ import { logsText } from '../../core/logNames.ts';
 import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/membership.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { uncovered } from '../../core/reconstruct/segments.ts';
+import { copiesOf, membersOf, ownPart, type Stripe, storedStripes } from '../../core/stripes.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { anyOfText, listOf, ranges } from '../../plans/text.ts';
 
@@ -162,20 +163,35 @@ function pendingIn(observation: Observation, chain: Chain, server: ServerId): Lo
 }
 
 function onlyOn(input: RetirePlanInput, chain: Chain, segment: Segment): { from: Position; to: Position }[] {
+  return union(
+    storedStripes(segment.nodeset).flatMap((stripe) => onlyOnInStripe(input, chain, segment, stripe)),
+  );
+}
+
+function onlyOnInStripe(
+  input: RetirePlanInput,
+  chain: Chain,
+  segment: Segment,
+  stripe: Stripe | undefined,
+): Span[] {
   const { end, nodeset, copies: later = [] } = segment;
-  const isHolder = [...nodeset, ...later].some((member) => member.serverId === input.server);
+  const isHolder = membersOf([...nodeset, ...later], stripe).some(
+    (member) => member.serverId === input.server,
+  );
   if (end === undefined || !isHolder) return [];
   const from = segment.start > chain.trimPoint ? segment.start : chain.trimPoint;
-  const copies = copiesOf(input, segment);
+  const copies = copiesOf(findCopies(input, segment), stripe);
   const isHere = ({ serverId }: Copy): boolean => serverId === input.server;
   const elsewhere = copies.filter((copy) => !isHere(copy) && input.staying?.has(copy.serverId) !== false);
   const archived = segment.archive?.spans ?? [];
   // Positions that were given up do not count, unless this server has them again. It may then hold the only copy.
   const givenUp = (segment.lost ?? []).flatMap((span) => uncovered(span, copies.filter(isHere)));
-  return uncovered({ from, to: end }, elsewhere).flatMap((gap) => without(gap, [...archived, ...givenUp]));
+  return uncovered({ from, to: end }, elsewhere)
+    .flatMap((gap) => without(gap, [...archived, ...givenUp]))
+    .flatMap((gap) => ownPart(gap, segment.start, stripe));
 }
 
-function copiesOf({ observation }: RetirePlanInput, segment: Segment): Copy[] {
+function findCopies({ observation }: RetirePlanInput, segment: Segment): Copy[] {
   return observation.servers.flatMap(({ serverId, answer }) => {
     if (answer.kind !== 'answered' || answer.offline || answer.status.retired) return [];
     const { storeId } = answer.status;
@@ -233,7 +249,7 @@ function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] 
   return input.observation.registers.flatMap(({ logId, chain }) => {
     const last = lastSegment(chain);
     const system = quorumSystem(last.durability, last.nodeset);
-    const answering = new Set(copiesOf(input, last).map((copy) => copy.serverId));
+    const answering = new Set(findCopies(input, last).map((copy) => copy.serverId));
     if (recorded.has(logId) || last.loss !== undefined || isSealQuorum(system, answering)) return [];
     const settle = anyOfText(setsThatWouldSeal(system, answering));
     return `Log ${logId} cannot record the retirement, because its last loglet cannot be sealed with the reachable servers. To resolve this, bring back any of these: ${settle}.`;

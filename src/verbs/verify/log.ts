@@ -101,7 +101,7 @@ function spansOf(info: LogletInfo, trimPoint: Position, end: Position): CopySpan
   return liveCopies(info).flatMap(({ serverId, state }) => {
     const held = common({ from: state.firstHeld, to: givenTail(state) }, { from: trimPoint, to: end });
     const lacking = (info.lost ?? []).flatMap((span) => within(span, state.corrupt ?? []));
-    return without(held, lacking).map((span) => ({ serverId, ...span }));
+    return without(held, lacking).map((span) => ({ serverId, stripe: state.stripe?.index, ...span }));
   });
 }
 

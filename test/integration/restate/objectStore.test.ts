@@ -32,8 +32,15 @@ describeWith('s3', 'metadata in an object store', () => {
     await cli.must(0, 'sandbox', 'kill', ...names);
     await empty(s3, bucket);
     await cli.must(0, 'sandbox', 'start', ...names);
+    // A partition may have changed its leader after the backup. Restarted nodes may then not know where its previous
+    // loglet ended, and the plan asks for consent.
+    const { needs } = JSON.parse((await cli.run(['rebuild-metastore', '--json'])).stdout) as {
+      needs: string[];
+    };
+    for (const consent of needs) expect(consent).toMatch(/^--accept-unproven /);
+    const consents = needs.flatMap((consent) => consent.split(' '));
     // The exit code is 3 because services may have been registered after the backup.
-    await cli.must(3, 'rebuild-metastore', '--apply', '--yes');
+    await cli.must(3, 'rebuild-metastore', '--apply', '--yes', ...consents);
     await sandbox.check();
   });
 });

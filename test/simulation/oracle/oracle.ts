@@ -2,6 +2,7 @@ import type { Chain, Entry, Segment } from '../../../src/core/chain.ts';
 import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../../src/core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem } from '../../../src/core/quorum.ts';
+import type { StripePart } from '../../../src/log/LogServer.ts';
 import type { Write } from '../../../src/log/server/store.ts';
 import { isEarlier, isSame } from './generations.ts';
 
@@ -94,6 +95,7 @@ export class Oracle {
   readonly forgotten = new Set<string>();
   readonly #elapsed: () => number;
   readonly #ackedTail = new Map<LogId, Position>();
+  readonly #parts = new Map<string, Map<number, Uint8Array[]>>();
   readonly #trims = new Map<LogId, Position>();
   readonly #newest = new Map<LogId, Chain>();
 
@@ -138,6 +140,17 @@ export class Oracle {
         '9 nothing is born trimmed',
         `position ${position} of log ${logId} was given when the trim point was ${from.trimPoint}`,
       );
+  }
+
+  /** Records one stripe's acknowledgement. Returns the whole batch once every stripe has acknowledged its part. */
+  ackPart(logletId: LogletId, { stripe, from, count }: StripePart, own: readonly Uint8Array[]): Uint8Array[] {
+    const descriptor = this.loglets.get(logletId)?.descriptor;
+    const stripes = descriptor?.sequencer.stripes?.length;
+    const parts = this.#parts.get(`${logletId} ${from}`) ?? new Map<number, Uint8Array[]>();
+    this.#parts.set(`${logletId} ${from}`, parts.set(stripe, [...own]));
+    if (descriptor === undefined || parts.size !== stripes) return [];
+    const first = Number(from - descriptor.start);
+    return Array.from({ length: count }).flatMap((_, at) => parts.get((first + at) % stripes)?.shift() ?? []);
   }
 
   serve(logId: LogId, entry: Entry, reader: string): void {

@@ -1,5 +1,5 @@
 import type { Position, ServerId } from '../../../src/core/ids.ts';
-import type { InventoryItem, LogServer, SealedLoglet } from '../../../src/log/LogServer.ts';
+import type { InventoryItem, LogServer, SealedLoglet, StripePart } from '../../../src/log/LogServer.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { type Call, failure, type Network } from './network.ts';
 import type { SimProcess } from './simProcess.ts';
@@ -12,6 +12,7 @@ export interface ServerWatch {
     request: {
       readonly logletId: Parameters<LogServer['append']>[0];
       readonly payloads: readonly Uint8Array[];
+      readonly part: StripePart | undefined;
       readonly sealedBefore: boolean;
       readonly trimPoint: Position;
     },
@@ -96,12 +97,13 @@ export function logServerSeenBy(
         watch.stored(to, request, answer.ok, wasSealed);
         return answer;
       }),
-    append: (logletId, payloads) =>
+    reserve: (...args) => once('reserve', CONTROL_TIMEOUT_MS, () => server.reserve(...args)),
+    append: (logletId, payloads, part) =>
       once(`append ${payloads.length}`, APPEND_TIMEOUT_MS, async () => {
         const sealedBefore = watch.sealedOnQuorum(logletId);
         const trimPoint = watch.trimPoint(logletId);
-        const outcome = await server.append(logletId, payloads);
-        watch.appended(to, { logletId, payloads, sealedBefore, trimPoint }, outcome);
+        const outcome = await server.append(logletId, payloads, part);
+        watch.appended(to, { logletId, payloads, part, sealedBefore, trimPoint }, outcome);
         return outcome;
       }),
     inventory: (query) => inventory(parts, from, server, query),

@@ -12,6 +12,7 @@ import {
   type ServerId,
   serverId,
 } from '../../../src/core/ids.ts';
+import { isOwn } from '../../../src/core/stripes.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import type { LogletPolicy } from '../../../src/log/client/context.ts';
 import { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
@@ -161,9 +162,11 @@ export class World {
     }));
     // If no copy that answered is complete, the others cannot be completed from it. That is a loss, which the plan must
     // report.
-    if (!copies.some(({ held }) => held !== undefined && held.localTail >= last.start)) return;
+    const whole = copies.flatMap(({ held }) =>
+      held && held.localTail >= last.start ? [held.stripe?.index] : [],
+    );
     for (const { id, held } of copies) {
-      if (held !== undefined && held.localTail < last.start)
+      if (held !== undefined && held.localTail < last.start && whole.includes(held.stripe?.index))
         this.oracle.violate(
           'every copy that was sealed is completed',
           `${id} answered the seal of ${before.logletId} and holds it up to ${held.localTail}; ${by.name} installed a successor from ${last.start}`,
@@ -346,6 +349,7 @@ export class World {
         continue;
       const held = this.#disk(id)?.loglets.get(logletId);
       if (held === undefined || position < held.firstHeld || position >= held.localTail) continue;
+      if (!isOwn(position, held.start, held.stripe)) continue;
       if (!this.exists(logletId, position, true))
         this.oracle.violate(
           'nothing is retired that is needed',
@@ -436,7 +440,7 @@ export class World {
     },
     trimPoint: (logletId) => this.oracle.trimPointOf(logletId),
     sealedOnQuorum: (logletId) => this.oracle.wasSealed(logletId),
-    appended: (server, { logletId, payloads, sealedBefore, trimPoint }, outcome) => {
+    appended: (server, { logletId, payloads, part, sealedBefore, trimPoint }, outcome) => {
       if (outcome.outcome !== 'acknowledged') return;
       const log = this.oracle.loglets.get(logletId)?.descriptor.logId;
       if (log === undefined) return;
@@ -445,7 +449,8 @@ export class World {
           '4 a sealed loglet acknowledges nothing',
           `${server} acknowledged an append to ${logletId} that began when it was sealed on a seal quorum`,
         );
-      payloads.forEach((payload, offset) => {
+      const batch = part === undefined ? payloads : this.oracle.ackPart(logletId, part, payloads);
+      batch.forEach((payload, offset) => {
         this.oracle.ack(log, outcome.from + BigInt(offset), textOf(payload), { logletId, trimPoint });
       });
     },

@@ -141,6 +141,7 @@ export class MemoryLogServer implements LogServer {
   pause: LogServer['pause'] = (...args) => this.#call('pause', (node) => node.pause(...args));
   resume: LogServer['resume'] = (...args) => this.#call('resume', (node) => node.resume(...args));
   append: LogServer['append'] = (...args) => this.#call('append', (node) => node.append(...args));
+  reserve: LogServerNode['reserve'] = (...args) => this.#call('reserve', (node) => node.reserve(...args));
   acknowledgedTail: LogServer['acknowledgedTail'] = (...args) =>
     this.#call('acknowledgedTail', (node) => node.acknowledgedTail(...args));
 

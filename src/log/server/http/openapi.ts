@@ -19,6 +19,7 @@ import { FRAME_TYPE, INVENTORY_TYPE } from '../../wire/frames.ts';
 import { inventoryRequestSchema, PAGED_INVENTORY_TYPE } from '../../wire/inventory/format.ts';
 import {
   appendOutcomeSchema,
+  appendQuerySchema,
   BATCH_CALLS,
   errorBodySchema,
   generationQuerySchema,
@@ -33,6 +34,7 @@ import {
   refusalSchema,
   refusedSchema,
   sealedLogletSchema,
+  stripeQuerySchema,
   tailSchema,
 } from '../../wire/logServer.ts';
 
@@ -84,6 +86,7 @@ export const ENDPOINTS = {
     url: '/v1/loglets/:logletId/store',
     role: 'operate',
     summary: 'Store entries. Only a sequencer sends this request.',
+    query: stripeQuerySchema,
     body: entries,
     reply: json(localTailSchema),
   },
@@ -99,6 +102,7 @@ export const ENDPOINTS = {
     url: '/v1/loglets/:logletId/append',
     role: 'append',
     summary: 'Append through the loglet’s sequencer.',
+    query: appendQuerySchema,
     body: entries,
     reply: json(appendOutcomeSchema),
   },
@@ -113,6 +117,7 @@ export const ENDPOINTS = {
     url: '/v1/loglets/:logletId/acknowledged-tail',
     role: 'monitor',
     summary: 'Get the tail that the loglet’s sequencer has acknowledged.',
+    query: stripeQuerySchema,
     reply: json(tailSchema),
   },
   status: {

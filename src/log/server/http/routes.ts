@@ -9,7 +9,7 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { Answer, SealedLoglet } from '../../LogServer.ts';
+import type { Answer, SealedLoglet, StripePart } from '../../LogServer.ts';
 import type { Outcome } from '../../serving/access.ts';
 import { type CallReply, sendBatch } from '../../serving/batch.ts';
 import { BadRequest, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';
@@ -26,6 +26,7 @@ import {
 } from '../../wire/frames.ts';
 import { inventoryRequestSchema, PAGED_INVENTORY_TYPE } from '../../wire/inventory/format.ts';
 import {
+  appendQuerySchema,
   BATCH_CALLS,
   generationQuerySchema,
   inventoryQuerySchema,
@@ -35,6 +36,7 @@ import {
   logletParamsSchema,
   quarantineQuerySchema,
   readQuerySchema,
+  stripeQuerySchema,
 } from '../../wire/logServer.ts';
 import type { LogServerNode } from '../node.ts';
 import { ENDPOINTS, type Endpoint, openApiDocument } from './openapi.ts';
@@ -53,10 +55,11 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     const method = body === undefined ? 'GET' : 'POST';
     server.routes.route({ method, url, config: { role }, bodyLimit: FRAME_BYTES_LIMIT, handler });
   };
-  on('store', async ({ params, body }, reply) => {
+  on('store', async ({ params, query, body }, reply) => {
     const logletId = logletIn(params);
     const { mark, entries } = parseFrame(body);
-    return sendAnswer(reply, await node.store({ logletId, entries, knownCommitted: mark }));
+    const stripe = parse(stripeQuerySchema, 'query', query);
+    return sendAnswer(reply, await node.store({ logletId, entries, knownCommitted: mark, ...stripe }));
   });
   on('repair', async ({ params, query, body }, reply) => {
     const logletId = logletIn(params);
@@ -64,12 +67,14 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     const { entries } = parseFrame(body);
     return sendAnswer(reply, await node.repair({ number, recoveryId }, logletId, entries));
   });
-  on('append', async ({ params, body }, reply) => {
+  on('append', async ({ params, query, body }, reply) => {
     const logletId = logletIn(params);
     const { entries } = parseFrame(body);
-    if (entries.length === 0) throw new BadRequest('The body is invalid: it holds no entry.');
+    const part = partIn(query);
+    if (entries.length === 0 && part === undefined)
+      throw new BadRequest('The body is invalid: it holds no entry.');
     const payloads = entries.map(({ payload }) => payload);
-    return sendJson(reply, await node.append(logletId, payloads));
+    return sendJson(reply, await node.append(logletId, payloads, part));
   });
   on('read', async ({ params, query }, reply) => {
     const logletId = logletIn(params);
@@ -80,9 +85,10 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     const { entries, knownCommitted } = answer.value;
     return reply.type(FRAME_TYPE).send(encodeFrame({ mark: knownCommitted, entries }));
   });
-  on('acknowledgedTail', async ({ params }, reply) =>
-    sendAnswer(reply, await node.acknowledgedTail(logletIn(params))),
-  );
+  on('acknowledgedTail', async ({ params, query }, reply) => {
+    const { stripe } = parse(stripeQuerySchema, 'query', query);
+    return sendAnswer(reply, await node.acknowledgedTail(logletIn(params), stripe));
+  });
   on('status', async (_, reply) => sendJson(reply, await node.status()));
   on('inventory', async ({ query: given, headers }, reply) => {
     const query = parse(inventoryQuerySchema, 'query', given);
@@ -117,6 +123,14 @@ function logletIn(params: unknown): LogletId {
   return parse(logletParamsSchema, 'path', params).logletId;
 }
 
+function partIn(query: unknown): StripePart | undefined {
+  const { stripe, from, count } = parse(appendQuerySchema, 'query', query);
+  if (stripe === undefined) return undefined;
+  if (from === undefined || count === undefined)
+    throw new BadRequest('The query is invalid: `stripe` needs `from` and `count`.');
+  return { stripe, from, count };
+}
+
 /** Decodes a frame. One that was damaged in transit gets a 400: nothing was done, and the sender must send it again. */
 function parseFrame(body: unknown): Frame {
   if (!Buffer.isBuffer(body)) throw new BadRequest(`The body must have the type ${FRAME_TYPE}.`);
@@ -149,6 +163,7 @@ const CALLS: Calls = {
     value: { peers: await node.reachPeers(serverIds) },
   }),
   digest: (node, request) => node.digest(request),
+  reserve: (node, { logletId, count }) => node.reserve(logletId, count),
   pause: async (node, { pauseId, logletIds, forMs }) => answered(await node.pause(pauseId, logletIds, forMs)),
   resume: async (node, { pauseId, logletIds }) => answered(await node.resume(pauseId, logletIds)),
 };

@@ -5,8 +5,9 @@ import { largest } from '../../../core/compare.ts';
 import { descriptorDigest } from '../../../core/descriptor.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import { isOwn, separateStripes, storedStripes } from '../../../core/stripes.ts';
 import type { Refusal } from '../../LogServer.ts';
-import type { LogletRecord, View, Write } from '../store.ts';
+import { entryOf, type LogletRecord, type View, type Write } from '../store.ts';
 import {
   begun,
   type Commands,
@@ -38,7 +39,7 @@ export function store(view: View, command: Commands['store']): Step<Replies['sto
   if ('code' in placed) return refuse(placed);
   const knownCommitted = largest(held.knownCommitted, command.knownCommitted);
   const reply = { localTail: placed.localTail };
-  if (placed.writes.length === 0 && knownCommitted === held.knownCommitted) return done(reply);
+  if (placed.localTail === held.localTail && knownCommitted === held.knownCommitted) return done(reply);
   const record = { ...held, localTail: placed.localTail, knownCommitted };
   return done(reply, [...placed.writes, putLoglet(record)]);
 }
@@ -59,7 +60,7 @@ export function repair(view: View, command: Commands['repair']): Step<Replies['r
   if (beyond) return refuse({ code: 'conflict', position: beyond.position }, entered.writes);
   const placed = place(view, held, command.entries, { heal: true });
   if ('code' in placed) return refuse(placed, entered.writes);
-  if (placed.writes.length === 0 && placed.healed.size === 0)
+  if (placed.localTail === held.localTail && placed.healed.size === 0)
     return done(stateOf(view, held), entered.writes);
   const record = withoutCorrupt({ ...held, localTail: placed.localTail }, placed.healed);
   return done(stateOf(view, record), [...entered.writes, ...placed.writes, putLoglet(record)]);
@@ -89,9 +90,11 @@ function place(
     if (crc32c(entry.payload) !== entry.crc) return { code: 'corrupt', position: entry.position };
     if (entry.position > localTail) return { code: 'gap', localTail };
     if (entry.position < held.firstHeld) return { code: 'trimmed', firstHeld: held.firstHeld };
+    const isPlaceholder = !isOwn(entry.position, held.start, held.stripe);
+    if (isPlaceholder && entry.payload.length > 0) return { code: 'wrongStripe' };
     if (entry.position === localTail) localTail = behind(localTail + 1n, held.corrupt);
     else {
-      const refusal = differs(view, held.copy, entry);
+      const refusal = differs(view, held, entry);
       // A read error can be transient, so an entry that is listed as damaged but reads intact is taken off the list.
       if (refusal === undefined) {
         if (holds(held.corrupt ?? [], entry.position)) healed.add(entry.position);
@@ -100,7 +103,7 @@ function place(
       if (refusal.code !== 'corrupt' || options.heal !== true) return refusal;
       healed.add(entry.position);
     }
-    writes.push({ write: 'entry', copy: held.copy, entry });
+    if (!isPlaceholder) writes.push({ write: 'entry', copy: held.copy, entry });
   }
   return { writes, localTail, healed };
 }
@@ -110,9 +113,9 @@ function behind(position: Position, lost: readonly Span[] = []): Position {
   return lost.find((span) => holds([span], position))?.to ?? position;
 }
 
-function differs(view: View, copy: number, entry: Entry): Refusal | undefined {
+function differs(view: View, held: LogletRecord, entry: Entry): Refusal | undefined {
   const { position } = entry;
-  const stored = view.entry(copy, position);
+  const stored = entryOf(view, held, position);
   if (stored === undefined || crc32c(stored.payload) !== stored.crc) return { code: 'corrupt', position };
   const same = stored.crc === entry.crc && Buffer.compare(stored.payload, entry.payload) === 0;
   return same ? undefined : { code: 'conflict', position };
@@ -137,7 +140,7 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
   const outside = position < held.firstHeld || position >= held.localTail;
   if (outside || holds(corrupt, position) || corrupt.length >= LIMITS.corruptPerCopy) return done(null);
   // A repair may have healed it between the read and now.
-  const stored = view.entry(held.copy, position);
+  const stored = entryOf(view, held, position);
   if (stored !== undefined && crc32c(stored.payload) === stored.crc) return done(null);
   return done(null, [putLoglet({ ...held, corrupt: union([...corrupt, spanAt(position)]) })]);
 }
@@ -150,7 +153,7 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
  */
 export function provisionCopy(
   view: View,
-  { generation, descriptor, close, from, lost = [] }: Commands['provisionCopy'],
+  { generation, descriptor, close, from, lost = [], stripe: index }: Commands['provisionCopy'],
 ): Step<Replies['provisionCopy']> {
   const entered = enterControl(view, generation);
   if (entered.refusal) return refuse(entered.refusal);
@@ -161,19 +164,24 @@ export function provisionCopy(
     return refuse({ code: 'wrongStore', held: server.storeId }, writes);
   if (from < descriptor.start || from > close.end)
     return refuse({ code: 'conflict', position: from }, writes);
+  const stripe = storedStripes(descriptor.nodeset).find((one) => one?.index === index);
   const digest = descriptorDigest(descriptor);
   const held = view.loglet(descriptor.logletId);
+  const isInUse = held !== undefined && held.localTail >= from;
+  const isMismatch = stripe === undefined && (index ?? separateStripes(descriptor.nodeset)) !== undefined;
+  if (isMismatch || (isInUse && held.stripe?.index !== index)) return refuse({ code: 'wrongStripe' }, writes);
   if (held !== undefined && held.descriptorDigest !== digest)
     return refuse({ code: 'descriptorDiffers', heldDigest: held.descriptorDigest }, writes);
   if (held?.close !== undefined && held.close.end !== close.end)
     return refuse({ code: 'closeDiffers', held: held.close }, writes);
-  if (held !== undefined && held.localTail >= from) return done(stateOf(view, held), writes);
+  if (isInUse) return done(stateOf(view, held), writes);
   const { reply, writes: begins } = begun(server, descriptor, {
     descriptorDigest: digest,
     firstHeld: from,
     localTail: behind(from, lost),
     sealed: true,
     later: true,
+    ...(stripe && { stripe }),
     tailAtSeal: descriptor.start,
     close,
     knownCommitted: close.end,

@@ -3,6 +3,7 @@ import { type Descriptor, descriptorDigest } from '../../../core/descriptor.ts';
 import { compareGenerations, type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { CloseRecord, LogTrim } from '../../../core/logletState.ts';
+import { storedStripes } from '../../../core/stripes.ts';
 import type { Refusal, SealedLoglet } from '../../LogServer.ts';
 import type { LogletRecord, View, Write } from '../store.ts';
 import { ignoreCorruption } from '../store.ts';
@@ -190,7 +191,9 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   const member = descriptor.nodeset.find((one) => one.serverId === server.serverId);
   if (member?.storeId !== server.storeId) return refuse({ code: 'wrongStore', held: server.storeId }, writes);
   const { start } = descriptor;
+  const stripe = storedStripes(descriptor.nodeset).find((one) => one?.index === member.stripe);
   return begun(server, descriptor, {
+    ...(stripe && { stripe }),
     descriptorDigest: digest,
     firstHeld: start,
     localTail: start,

@@ -5,7 +5,7 @@ import { smallest } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { Answer, EntriesDigest, LogServer, Refusal, SealedLoglet } from '../../LogServer.ts';
-import type { LogletRecord, View } from '../store.ts';
+import { entryOf, type LogletRecord, type View } from '../store.ts';
 import { answerFor, notProvisioned, stateOf } from './commands.ts';
 
 export type ReadRequest = Parameters<LogServer['read']>[0];
@@ -43,6 +43,7 @@ function asOpen(held: LogletRecord): LogletRecord {
 export function read(view: View, request: ReadRequest): ReadAnswer {
   const copy = findCopy(view, request.logletId);
   if ('code' in copy) return { ok: false, refusal: copy };
+  if (copy.stripe?.index !== request.stripe) return { ok: false, refusal: { code: 'wrongStripe' } };
   const held = request.givenUp === true ? asOpen(copy) : copy;
   const { knownCommitted } = held;
   if (request.from >= request.to) return { ok: true, value: { entries: [], knownCommitted } };
@@ -69,7 +70,7 @@ function collect(view: View, held: LogletRecord, request: ReadRequest): Entry[] 
   const entries: Entry[] = [];
   let room = Math.min(request.maxBytes ?? LIMITS.batchBytes / 4, LIMITS.batchBytes);
   for (let position = request.from; position < request.to; position += 1n) {
-    const entry = view.entry(held.copy, position);
+    const entry = entryOf(view, held, position);
     if (entry === undefined || crc32c(entry.payload) !== entry.crc) break;
     room -= entry.payload.length;
     if (entries.length > 0 && (room < 0 || entries.length >= LIMITS.batchEntries)) break;
@@ -107,7 +108,7 @@ export function digest(view: View, request: Parameters<LogServer['digest']>[0]):
   let bytes = 0;
   let to = from;
   for (; to < end && bytes < BYTES; to += 1n) {
-    const entry = view.entry(held.copy, to);
+    const entry = entryOf(view, held, to);
     if (entry === undefined || crc32c(entry.payload) !== entry.crc)
       return { ok: false, refusal: { code: 'corrupt', position: to } };
     head.writeUInt32BE(entry.payload.length);

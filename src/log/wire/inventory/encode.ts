@@ -116,12 +116,13 @@ export class PageEncoder {
 }
 
 function encodeState({ state }: StoredLoglet): string {
-  const { descriptorDigest, firstHeld, localTail, knownCommitted, sealed, close, later, corrupt } = state;
+  const { descriptorDigest, firstHeld, localTail, knownCommitted, sealed, close, later, corrupt, stripe } =
+    state;
   const end =
     close === undefined
       ? null
       : `["${close.end}","${close.successor.logletId}",${close.successor.chainVersion},${close.lossAccepted === true}]`;
-  const other = later === undefined && corrupt === undefined ? null : toJson({ later, corrupt });
+  const other = (later ?? corrupt ?? stripe) === undefined ? null : toJson({ later, corrupt, stripe });
   const marks = `${sealed},${encodePosition(state.tailAtSeal)},${state.activatedAt ?? null}`;
   return `["${descriptorDigest}","${firstHeld}","${localTail}","${knownCommitted}",${marks},${end},${other}]`;
 }

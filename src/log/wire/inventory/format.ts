@@ -86,7 +86,7 @@ const stateRowSchema = z.tuple([
   versionSchema.nullable(),
   // `[end, successor's logletId, successor's chainVersion, lossAccepted]`
   z.tuple([positionSchema, logletIdSchema, versionSchema, z.boolean()]).nullable(),
-  logletStateSchema.pick({ later: true, corrupt: true }).nullable(),
+  logletStateSchema.pick({ later: true, corrupt: true, stripe: true }).nullable(),
 ]);
 
 /**

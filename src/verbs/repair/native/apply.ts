@@ -168,9 +168,9 @@ async function closeCopies({ cluster, chain }: LogInput, segment: SegmentRepair)
 async function repairCopy(
   { cluster: { logServers }, chain: { generation }, pace }: LogInput,
   { logletId }: SegmentRepair,
-  { missing, damaged, sources, server: target }: CopyRepair,
+  { missing, damaged, sources, stripe, server: target }: CopyRepair,
 ): Promise<Amount> {
-  const task = { generation, logletId, target, sources, pace };
+  const task = { generation, logletId, target, sources, stripe, pace };
   // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store that
   // missed the end of the segment is still unsealed.
   await logServers.get(target)?.seal(generation, [logletId]);

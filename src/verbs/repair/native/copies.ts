@@ -31,7 +31,14 @@ export async function deliver(
     const { logletId, end } = segment;
     try {
       const from = await begin(logServers, generation, { logletId, copy });
-      const task = { generation, logletId, target: to.serverId, sources: copy.sources, pace };
+      const task = {
+        generation,
+        logletId,
+        target: to.serverId,
+        sources: copy.sources,
+        stripe: copy.to.stripe,
+        pace,
+      };
       await copyEntries(logServers, task, { from, to: end });
       await assertEqual(logServers, generation, { segment, copy });
       added += Number(end - from);
@@ -54,7 +61,7 @@ async function assertEqual(
   const { to, from, lost = [], sources } = copy;
   const copied = without({ from, to: end }, lost);
   const held = [to.serverId, ...sources.slice(0, 1)].flatMap((serverId) =>
-    copied.map((span) => ({ serverId, ...span })),
+    copied.map((span) => ({ serverId, stripe: to.stripe, ...span })),
   );
   const compared = await compareCopies(servers, logletId, held);
   if (compared.different.length === 0 && !compared.damaged.has(to.serverId)) return;
@@ -84,7 +91,13 @@ async function begin(
   const { to, from, close, lost, sources } = copy;
   const descriptor = await descriptorFrom(servers, sources, logletId);
   const begun = await askAll(servers, [to.serverId], (server) =>
-    server.provisionCopy(generation, { descriptor, close, from, ...(lost && { lost }) }),
+    server.provisionCopy(generation, {
+      descriptor,
+      close,
+      from,
+      ...(lost && { lost }),
+      ...(to.stripe !== undefined && { stripe: to.stripe }),
+    }),
   );
   stopIfFenced(generation, begun);
   const [reply] = begun;
@@ -174,6 +187,8 @@ interface CopyTask {
   readonly logletId: LogletId;
   readonly target: ServerId;
   readonly sources: readonly ServerId[];
+  /** Set if the target and the sources hold only one stripe. */
+  readonly stripe?: number | undefined;
   readonly pace?: Pace;
 }
 
@@ -187,7 +202,7 @@ export async function copyEntries(
   task: CopyTask,
   { from, to }: { readonly from: Position; readonly to: Position },
 ): Promise<void> {
-  const sources = { servers, serverIds: task.sources, logletId: task.logletId };
+  const sources = { servers, serverIds: task.sources, logletId: task.logletId, stripe: task.stripe };
   let next = from;
   while (next < to) {
     const chunk = await readCopy(sources, { from: next, to, determined: true });

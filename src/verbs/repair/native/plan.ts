@@ -12,6 +12,7 @@ import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/fin
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
+import { copiesOf } from '../../../core/stripes.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { CopyRepair, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 
@@ -95,7 +96,10 @@ function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
       server: copy.serverId,
       ...(missing && { missing }),
       damaged,
-      sources: live.filter((one) => one !== copy).map((one) => one.serverId),
+      sources: copiesOf(live, copy.state.stripe)
+        .filter((one) => one !== copy)
+        .map((one) => one.serverId),
+      ...(copy.state.stripe && { stripe: copy.state.stripe.index }),
     }),
   );
   const newCopies = listNewCopies(segment);
@@ -108,8 +112,13 @@ function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
 
 function listNewCopies({ newCopies, live, from, lost, record: close }: Redundancy): NewCopy[] {
   if (close === undefined) return [];
-  const sources = live.map((copy) => copy.serverId);
-  return newCopies.map((to) => ({ to, from, close, ...(lost.length > 0 && { lost }), sources }));
+  return newCopies.map((to) => {
+    const sources = live
+      .filter(({ state }) => state.stripe?.index === to.stripe)
+      .map((copy) => copy.serverId);
+    const skipped = lost.get(to.stripe) ?? [];
+    return { to, from, close, ...(skipped.length > 0 && { lost: skipped }), sources };
+  });
 }
 
 function sameStores(a: readonly NodesetMember[], b: readonly NodesetMember[]): boolean {

@@ -10,6 +10,7 @@ import {
   positionSchema,
   serverIdSchema,
   spanSchema,
+  stripeSchema,
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { closeRecordSchema } from '../../../core/codec/shapes.ts';
@@ -27,6 +28,8 @@ const copyRepairSchema = z.strictObject({
   damaged: z.array(spanSchema),
   /** The members that hold these entries, in the order in which they are asked. */
   sources: z.array(serverIdSchema),
+  /** Set if the copy holds only one stripe. */
+  stripe: stripeSchema.exactOptional(),
 });
 
 /** A new copy of a segment, on a server that does not hold it yet. */

@@ -13,6 +13,7 @@ import { DrError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { assertRoom, type RegisterLimit } from '../../../core/registerSize.ts';
+import { tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
 import { logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
@@ -119,7 +120,8 @@ async function assertStillLost(
   const { copies } = await storesOf(last, cluster.logServers).states();
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
-  if (isSealable || copies.some(({ state }) => state.localTail > end))
+  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  if (isSealable || tailAcceptingLoss(last, answers) > end)
     throw outOfDate(
       plan,
       `${[...answering].join(', ')} can be reached again, so fewer entries have to be given up`,

@@ -6,7 +6,7 @@ import { barred, runChecks } from '../../../core/findings/findings.ts';
 import { endedSegments } from '../../../core/findings/redundancy.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { liveMembers } from '../../../core/reconstruct/candidates.ts';
-import { uncovered } from '../../../core/reconstruct/segments.ts';
+import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
 import type { DataBackupDeps } from '../../../engines/native/backupData.ts';
 import { type Cluster, requireRegister } from '../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
@@ -110,7 +110,7 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
     const info = findLoglet(log, segment.logletId);
     const copies = info === undefined ? [] : liveMembers(info);
     const answering = new Set(copies.map(({ serverId }) => serverId));
-    const missing = reached > from ? uncovered({ from, to: reached }, copies) : [];
+    const missing = reached > from ? uncoveredInAnyStripe({ from, to: reached }, segment, copies) : [];
     const absent = segment.nodeset.map(({ serverId }) => serverId).filter((id) => !answering.has(id));
     return [{ segment, place: 'last', from, missing, silent: absent, reached }];
   });

@@ -1,26 +1,20 @@
 import { expect, test } from 'vitest';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { zoneOf } from '../../../../src/core/durability.ts';
-import { NO_EVIDENCE } from '../../../../src/core/evidence.ts';
-import { type ServerId, serverId } from '../../../../src/core/ids.ts';
+import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import { observeCluster } from '../../../../src/engines/native/clusterState.ts';
 import type { LogServer } from '../../../../src/log/LogServer.ts';
-import { encodePlanFile } from '../../../../src/plans/file.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
-import { applyAdmit, planAdmit } from '../../../../src/verbs/admit/apply.ts';
-import { observeAdmit } from '../../../../src/verbs/admit/observe.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
-import { applyRepair, planRepair } from '../../../../src/verbs/repair/native/apply.ts';
-import type { RepairPlan } from '../../../../src/verbs/repair/native/schema.ts';
+import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';
 import { applyRetire, planRetire } from '../../../../src/verbs/retire/apply.ts';
 import { observeRetire } from '../../../../src/verbs/retire/observe.ts';
-import { decodePlanFile } from '../../../../src/verbs/runs/savedPlans.ts';
 import { verify } from '../../../../src/verbs/verify/command.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned as rebuildPlanned } from '../../../support/recovery.ts';
+import { admit, newJournal, planned, repair, replaceDisk, wipe } from '../../../support/repairs.ts';
 
 /** Creates a log with `segments` ended segments of two entries each, and an open segment with one entry. */
 async function logOf(segments: number, world: World = {}) {
@@ -42,35 +36,6 @@ const chainOf = async (cluster: TestCluster) => {
   if (chain === undefined) throw new Error('no chain');
   return chain;
 };
-const newJournal = ({ random, clock }: Cluster) => memoryJournal({ runId: random.ulid(), clock });
-
-async function planned(ops: Cluster, ...replace: string[]): Promise<RepairPlan> {
-  const observed = await observeCluster(ops);
-  const cluster = { id: ops.clusterId, name: ops.name };
-  const plan = planRepair({ cluster, observed, replace: replace.map(serverId) });
-  return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan as RepairPlan;
-}
-
-async function repair(ops: Cluster, ...replace: string[]) {
-  const plan = await planned(ops, ...replace);
-  return applyRepair({ cluster: ops, plan, journal: newJournal(ops).journal });
-}
-
-/** Gives a server a new, empty disk and admits it. */
-async function replaceDisk(cluster: TestCluster, ops: Cluster, id: ServerId | string): Promise<void> {
-  wipe(cluster, id);
-  await admit(ops, id);
-}
-
-function wipe(cluster: TestCluster, id: ServerId | string): void {
-  cluster.server(id).wipe();
-  cluster.server(id).restart();
-}
-
-async function admit(ops: Cluster, id: string): Promise<void> {
-  const plan = planAdmit(await observeAdmit(ops, serverId(id)));
-  await applyAdmit({ cluster: ops, plan, journal: newJournal(ops).journal });
-}
 
 /** Runs the commands that `assess` recommends until it recommends none, and returns their verbs. */
 async function followAdvice(cluster: TestCluster, ops: Cluster): Promise<string[]> {
