@@ -25,6 +25,7 @@ import { rto } from './rto.ts';
 import { seal } from './seal.ts';
 import { signing } from './signing.ts';
 import { startup } from './startup.ts';
+import { stripes } from './stripes.ts';
 import { virtualisation } from './virtualisation.ts';
 
 /**
@@ -42,6 +43,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   backupInPath,
   backupFollow,
   append,
+  stripes,
   virtualisation,
   reconfigure,
   restorePoint,

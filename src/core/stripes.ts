@@ -6,7 +6,7 @@ import type { Position } from './ids.ts';
 import type { LogletState } from './logletState.ts';
 
 /**
- * The arithmetic of striped loglets (protocol §11). In a loglet with N stripes, position p belongs to stripe
+ * The arithmetic of striped loglets (protocol §12). In a loglet with N stripes, position p belongs to stripe
  * (p − start) mod N.
  *
  * Within one stripe, the positions of the other stripes are *placeholders*: empty entries that are never stored, and

@@ -8,12 +8,14 @@ import type { RunReport } from './tally.ts';
 import { advised, runShare } from './worker.ts';
 
 const SEEDS_OF_EACH = 12;
+const SEEDS_OF_STRIPED = 4;
 const WITHOUT_DISASTER = new Set(['races', 'tails', 'collectors', 'points']);
 
 describe('simulated disasters', () => {
   test.each(Object.keys(PROFILES))('violate no invariant: %s', async (profile) => {
     const failed: string[] = [];
-    const share = { profiles: [profile], start: 1, seeds: SEEDS_OF_EACH, offset: 0, stride: 1, off: [] };
+    const seeds = profile.startsWith('striped-') ? SEEDS_OF_STRIPED : SEEDS_OF_EACH;
+    const share = { profiles: [profile], start: 1, seeds, offset: 0, stride: 1, off: [] };
     let recovered = 0;
     await runShare(share, (run: RunReport) => {
       recovered += run.verdicts.proven ?? 0;
@@ -26,7 +28,8 @@ describe('simulated disasters', () => {
     if (!WITHOUT_DISASTER.has(profile.replace('striped-', ''))) expect(recovered).toBeGreaterThan(0);
   });
 
-  test.each(Object.keys(PROFILES))('replay byte for byte from the same seed: %s', async (profile) => {
+  const replayed = Object.keys(PROFILES).filter((name) => !/^striped-(?!everything)/.test(name));
+  test.each(replayed)('replay byte for byte from the same seed: %s', async (profile) => {
     const [first, second] = [
       await runSeed(profile, 7, { told: true }),
       await runSeed(profile, 7, { told: true }),

@@ -80,9 +80,10 @@ function addAll(sums: Record<string, number>, more: Readonly<Record<string, numb
 
 export function profilesNamed(name: string): string[] {
   if (name === 'all') return Object.keys(PROFILES);
+  if (name === 'striped') return Object.keys(PROFILES).filter((one) => one.startsWith('striped-'));
   const names = name.split(',');
   for (const one of names)
     if (PROFILES[one] === undefined)
-      throw new Error(`no profile ${one}: ${Object.keys(PROFILES).join(', ')}, all`);
+      throw new Error(`no profile ${one}: ${Object.keys(PROFILES).join(', ')}, striped, all`);
   return names;
 }

@@ -8,7 +8,7 @@ import { NativeLoglet, refusalOfEnded, sequencerServer } from './native.ts';
 import type { Servers } from './stores.ts';
 
 /**
- * A loglet whose positions go round-robin over several stripes, each with its own sequencer (protocol §11). The stripes
+ * A loglet whose positions go round-robin over several stripes, each with its own sequencer (protocol §12). The stripes
  * share one descriptor, so a store seals all its stripes at once, and only appends differ from a native loglet.
  */
 export class StripedLoglet extends NativeLoglet {

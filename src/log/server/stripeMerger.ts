@@ -35,7 +35,7 @@ interface Merge {
 const HOLD_MS = 500;
 
 /**
- * Interleaves the stripes that share a store, so that the store holds an ordinary gapless copy (protocol §11). Each
+ * Interleaves the stripes that share a store, so that the store holds an ordinary gapless copy (protocol §12). Each
  * sequencer has one request in flight. Once all stripes cover the copy's tail, the range that they have in common is
  * stored with a single command. A request is acknowledged when the copy holds all of it.
  */

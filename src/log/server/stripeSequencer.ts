@@ -18,7 +18,7 @@ interface EarlyPart {
 const POLL_MS = { least: 5, most: 500 };
 
 /**
- * The sequencer of one stripe (protocol §11). A client reserves positions from the sequencer of stripe 0, and then sends
+ * The sequencer of one stripe (protocol §12). A client reserves positions from the sequencer of stripe 0, and then sends
  * each sequencer its part of the batch. Parts are replicated in the order of their positions, whatever the order in
  * which they arrive. If a part never arrives because its client died, the sequencer stops, and the log continues in a
  * new loglet that starts at the gap.

@@ -77,7 +77,7 @@ function segmentsText({ segments, loss }: AssessedLog): string[] {
 }
 
 function segmentText(segment: Segment, status: Status): string {
-  const { index, start, end, state, durability, nodeset, responders, laterCopies = [] } = segment;
+  const { index, start, end, state, nodeset, responders, laterCopies = [] } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
   const copies =
     silent.length === 0
@@ -89,7 +89,13 @@ function segmentText(segment: Segment, status: Status): string {
   const range = end === null ? `from ${start}` : `${start} to ${end}`;
   const gaps =
     segment.missing.length > 0 ? `; not on any reachable server: ${intervals(segment.missing)}` : '';
-  return `  ${String(index).padEnd(3)}  ${status.padEnd(4)}  ${shown}, ${range}, ${durability ?? 'policy unknown'}; ${copies}${gaps}`;
+  return `  ${String(index).padEnd(3)}  ${status.padEnd(4)}  ${shown}, ${range}, ${layoutText(segment)}; ${copies}${gaps}`;
+}
+
+function layoutText({ kind, stripes, durability }: Segment): string {
+  if (kind === 'zookeeper') return 'on ZooKeeper';
+  const policy = durability ?? 'policy unknown';
+  return stripes === undefined ? policy : `${stripes} ${stripes === 1 ? 'stripe' : 'stripes'}, ${policy}`;
 }
 
 /** A segment is `DOWN` rather than `LOST` as long as unreachable servers may still hold its missing entries. */

@@ -17,6 +17,9 @@ const assessedSegmentSchema = z.object({
   /** Exclusive; `null` while it is active. */
   end: positionSchema.nullable(),
   state: z.enum(['active', 'sealed', 'lost', 'trimmed', 'archived']),
+  /** Absent for a native loglet, and if no server has the loglet's descriptor. */
+  kind: z.enum(['striped', 'zookeeper']).exactOptional(),
+  stripes: z.number().exactOptional(),
   durability: z.string().nullable(),
   nodeset: z.array(serverName),
   /** The members that are reachable with exactly the store that the nodeset names. */

@@ -7,6 +7,7 @@ import { commandFor, groupByCause } from '../../../core/findings/causes.ts';
 import {
   type ClusterState,
   findLaterCopies,
+  findLoglet,
   findResponders,
   type LogState,
   type ServerView,
@@ -124,6 +125,7 @@ function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['seg
   const { index, logletId, start, end, state, nodeset, durability, missing } = segment;
   const responders = findResponders(log, logletId);
   const later = findLaterCopies(log, logletId);
+  const { kind = 'native', sequencer } = findLoglet(log, logletId)?.descriptor ?? {};
   const margin: Margin =
     durability === undefined
       ? { sealable: false, losses: 0, servers: [], zones: [] }
@@ -134,6 +136,8 @@ function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['seg
     start,
     end: end ?? null,
     state,
+    ...(kind !== 'native' && { kind }),
+    ...(sequencer?.stripes && { stripes: sequencer.stripes.length }),
     durability: durability === undefined ? null : describeDurability(durability),
     nodeset: nodeset.map((member) => member.serverId),
     responders,

@@ -21,7 +21,7 @@ function planned(world: World, replace: Ids = []) {
     from,
     end,
     record,
-    lost,
+    lost: lost.get(undefined),
     short,
     completions: plan.completions.map(({ copy, ...lacks }) => ({ on: copy.serverId, ...lacks })),
     newCopies: namesOf(plan.newCopies),
