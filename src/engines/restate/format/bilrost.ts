@@ -102,7 +102,9 @@ export class ByteReader {
 
 /** A decoded message. An absent field reads as zero or empty, because the encoder omits those values. */
 export class Message {
-  readonly #fields = new Map<number, (bigint | Uint8Array)[]>();
+  /** Parallel arrays, because a reply has several small messages for each record, and a map for each is slow. */
+  readonly #tags: number[] = [];
+  readonly #values: (bigint | Uint8Array)[] = [];
 
   /** Throws `RangeError` if the bytes are not a complete message. */
   constructor(bytes: Uint8Array) {
@@ -110,24 +112,23 @@ export class Message {
     for (let tag = 0; reader.remaining > 0; ) {
       const key = reader.smallVarint();
       tag += Math.floor(key / 4);
-      const values = this.#fields.get(tag) ?? [];
-      values.push(readValue(reader, key % 4));
-      this.#fields.set(tag, values);
+      this.#tags.push(tag);
+      this.#values.push(readValue(reader, key % 4));
     }
   }
 
   has(tag: number): boolean {
-    return this.#fields.has(tag);
+    return this.#tags.includes(tag);
   }
 
   number(tag: number): bigint {
-    const [value = 0n] = this.#fields.get(tag) ?? [];
+    const value = this.#first(tag) ?? 0n;
     if (typeof value !== 'bigint') throw new RangeError(`field ${tag} is not a number`);
     return value;
   }
 
   bytes(tag: number): Uint8Array {
-    return this.#allBytes(tag)[0] ?? EMPTY;
+    return requireBytes(tag, this.#first(tag) ?? EMPTY);
   }
 
   message(tag: number): Message {
@@ -135,15 +136,20 @@ export class Message {
   }
 
   messages(tag: number): Message[] {
-    return this.#allBytes(tag).map((bytes) => new Message(bytes));
+    return this.#values
+      .filter((_, index) => this.#tags[index] === tag)
+      .map((value) => new Message(requireBytes(tag, value)));
   }
 
-  #allBytes(tag: number): Uint8Array[] {
-    return (this.#fields.get(tag) ?? []).map((value) => {
-      if (typeof value === 'bigint') throw new RangeError(`field ${tag} is a number`);
-      return value;
-    });
+  #first(tag: number): bigint | Uint8Array | undefined {
+    const index = this.#tags.indexOf(tag);
+    return index < 0 ? undefined : this.#values[index];
   }
+}
+
+function requireBytes(tag: number, value: bigint | Uint8Array): Uint8Array {
+  if (typeof value === 'bigint') throw new RangeError(`field ${tag} is a number`);
+  return value;
 }
 
 function readValue(reader: ByteReader, wire: number): bigint | Uint8Array {
