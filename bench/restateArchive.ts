@@ -21,6 +21,8 @@ const PAIRS = 16;
 const INTERVAL_MS = 2_000;
 /** After a pause, the follower needs this long to archive the records of the pause. That work is not steady state. */
 const SETTLE_MS = 800;
+/** The longest time between two rounds of the follower. */
+const ROUND_MS = 700;
 /** The backlog is ten times the usual size of the untrimmed logs, which is assumed to be 30 MiB. */
 const BACKLOG_MIB = 300;
 const PAYLOAD_BYTES = 64 * 1024;
@@ -158,7 +160,8 @@ async function alternate(running: Running): Promise<{ alone: Interval[]; followe
     running.follower.pause();
     alone.push(await observeInterval(running));
     running.follower.resume();
-    await sleep(SETTLE_MS);
+    // A resumed follower begins a round at once. The extra wait spreads the intervals over all phases of its rounds.
+    await sleep(SETTLE_MS + (ROUND_MS * pair) / PAIRS);
   }
   return { alone, followed };
 }
