@@ -1,5 +1,5 @@
 import { createHash, hash } from 'node:crypto';
-import { ascending } from './compare.ts';
+import { type JsonStyle, jsonPieces, quoted } from './jsonPieces.ts';
 
 /**
  * Canonical JSON: keys sorted by code unit, no white space, positions (bigint) as decimal strings, `undefined`
@@ -26,59 +26,18 @@ export function canonicalJson(value: unknown): string {
 /** See `digestsOnce`. */
 const textsOfParts = new WeakMap<object, string>();
 
-/**
- * Matches printable ASCII without quotes and backslashes. Nearly every string matches, and testing is faster than
- * escaping.
- */
-const NEEDS_NO_ESCAPE = /^[ !#-[\]-~]*$/;
-
-function quoted(text: string): string {
-  return NEEDS_NO_ESCAPE.test(text) ? `"${text}"` : JSON.stringify(text);
-}
-
 /** Lower-case hex SHA-256 of bytes, or of a string's UTF-8. */
 export function sha256(data: string | Uint8Array): string {
   return hash('sha256', data);
 }
 
+const CANONICAL: JsonStyle = { isSorted: true, indent: '', other: canonicalJson };
+
 /** Returns the SHA-256 of a value's canonical JSON. The JSON may be too long for a single string. */
 export function digestOf(value: unknown): string {
-  let text = '';
-  let hashing: ReturnType<typeof createHash> | undefined;
-  for (const piece of canonicalPieces(value)) {
-    text += piece;
-    if (text.length < HASHED_AT_ONCE) continue;
-    hashing = (hashing ?? createHash('sha256')).update(text);
-    text = '';
-  }
-  return hashing === undefined ? sha256(text) : hashing.update(text).digest('hex');
-}
-
-/** The batch size in characters. For small pieces, the overhead of each call would exceed the cost of hashing. */
-const HASHED_AT_ONCE = 1 << 20;
-
-/**
- * Yields canonical JSON in pieces, split between the elements of an object's arrays. A plan has one such element for
- * each log.
- */
-function* canonicalPieces(value: unknown): Iterable<string> {
-  if (value === null || typeof value !== 'object' || Array.isArray(value)) return yield canonicalJson(value);
-  let before = '{';
-  for (const [key, member] of Object.entries(value).sort(([a], [b]) => ascending(a, b))) {
-    if (member === undefined) continue;
-    yield `${before}${JSON.stringify(key)}:`;
-    before = ',';
-    if (Array.isArray(member)) yield* canonicalElements(member);
-    else yield canonicalJson(member);
-  }
-  yield before === '{' ? '{}' : '}';
-}
-
-function* canonicalElements(elements: readonly unknown[]): Iterable<string> {
-  yield '[';
-  for (const [index, element] of elements.entries())
-    yield `${index === 0 ? '' : ','}${canonicalJson(element)}`;
-  yield ']';
+  const hashing = createHash('sha256');
+  for (const piece of jsonPieces(value, CANONICAL)) hashing.update(piece);
+  return hashing.digest('hex');
 }
 
 /**

@@ -19,7 +19,10 @@ const { value, object } = fc.letrec((tie) => ({
 test('the pieces from toJsonPieces join to the output of toJson', () => {
   fc.assert(
     fc.property(object, (one) => {
-      expect([...toJsonPieces(one as object)].join('')).toBe(toJson(one, 2));
+      // The same value at several depths, because deep values are written by other code, and lists are cached.
+      const nested = { one, deep: [[{ deeper: [[one], one, one] }]] };
+      for (const document of [one as object, nested])
+        expect([...toJsonPieces(document)].join('')).toBe(toJson(document, 2));
     }),
     { numRuns: 500 },
   );
@@ -28,7 +31,8 @@ test('the pieces from toJsonPieces join to the output of toJson', () => {
 test('the digest of a value is the SHA-256 of its canonical JSON', () => {
   fc.assert(
     fc.property(value, (one) => {
-      expect(digestOf(one)).toBe(sha256(canonicalJson(one)));
+      for (const document of [one, { one, deep: [[{ deeper: [[one], one, one] }]] }])
+        expect(digestOf(document)).toBe(sha256(canonicalJson(document)));
     }),
     { numRuns: 500 },
   );

@@ -1,6 +1,7 @@
 import { crc32c as castagnoli } from '@node-rs/crc32';
 import { z } from 'zod';
 import type { ClusterId, Incarnation, LogId, LogletId, RecoveryId, ServerId, StoreId } from '../ids.ts';
+import { jsonPieces } from '../jsonPieces.ts';
 import { LIMITS } from '../limits.ts';
 
 /**
@@ -29,7 +30,7 @@ export const positionSchema = z
   .string()
   // Abort here, so that `BigInt` never sees non-numeric text. A decoder must report a problem rather than throw.
   .regex(/^(0|[1-9][0-9]{0,18})$/, { error: 'a position: a decimal string', abort: true })
-  .refine((text) => BigInt(text) < 1n << 63n, 'below 2^63')
+  .refine((text) => text.length < 19 || BigInt(text) < 1n << 63n, 'below 2^63')
   .transform((text) => BigInt(text));
 export const spanSchema = z.strictObject({ from: positionSchema, to: positionSchema });
 
@@ -136,27 +137,9 @@ export function toJson(value: unknown, indent?: number): string {
   );
 }
 
-/**
- * Yields the text of `toJson(value, 2)` in pieces, split between the elements of the object's arrays. The plan of a
- * large cluster exceeds the maximum length of a string.
- */
-export function* toJsonPieces(value: object): Iterable<string> {
-  let before = '{\n  ';
-  for (const [key, member] of Object.entries(value)) {
-    if (member === undefined) continue;
-    yield `${before}${JSON.stringify(key)}: `;
-    before = ',\n  ';
-    if (Array.isArray(member) && member.length > 0) yield* elementsJson(member);
-    else yield toJson(member, 2).replaceAll('\n', '\n  ');
-  }
-  yield before.startsWith('{') ? '{}' : '\n}';
-}
-
-function* elementsJson(elements: readonly unknown[]): Iterable<string> {
-  // Wrapping an element in two arrays makes `toJson` indent it correctly at no extra cost.
-  for (const [index, element] of elements.entries())
-    yield `${index === 0 ? '[' : ','}${toJson([[element]], 2).slice('[\n  ['.length, -'\n  ]\n]'.length)}`;
-  yield '\n  ]';
+/** Yields the text of `toJson(value, 2)` in pieces. The plan of a large cluster exceeds the maximum length of a string. */
+export function toJsonPieces(value: object): Iterable<string> {
+  return jsonPieces(value, { isSorted: false, indent: '  ', other: (member) => toJson(member, 2) });
 }
 
 /** A deeply read-only decoded value. It can be built from core values without copying them. */

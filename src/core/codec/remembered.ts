@@ -49,6 +49,8 @@ export function compiled<T>(schema: z.ZodType<T>): z.ZodType<T> {
 
 /** The cache size. Distinct parts are few: there is one for each placement that was ever used. */
 const PARTS = 1_024;
+/** The number of parts that are compared first. A comparison usually fails early, so it is cheaper than a look-up. */
+const RECENT_PARTS = 8;
 /** The length of the longest cached part, in characters. A thousand longer parts would use too much memory. */
 const LONGEST_PART = 16 * 1024;
 
@@ -58,12 +60,16 @@ const LONGEST_PART = 16 * 1024;
  */
 export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
   const known = new Remembered<T>(PARTS);
-  let last: T | undefined;
+  const recent: T[] = [];
   return z.unknown().transform((json, context): T => {
-    if (last !== undefined && says(json, last)) return last;
+    for (const value of recent) if (says(json, value)) return value;
     const text = textOf(json);
-    last = known.get(text);
-    if (last !== undefined) return last;
+    const before = known.get(text);
+    if (before !== undefined) {
+      recent.unshift(before);
+      recent.length = Math.min(recent.length, RECENT_PARTS);
+      return before;
+    }
     return checked(schema, json, context, (value) => {
       if (text.length <= LONGEST_PART) known.set(text, value);
     });
@@ -117,13 +123,14 @@ function checked<T>(
 }
 
 /** Reports whether the JSON would decode to this value. Wire schemas only convert positions from strings to bigints. */
-function says(json: unknown, value: unknown): boolean {
+export function says(json: unknown, value: unknown): boolean {
   if (typeof value === 'bigint') return json === String(value);
   if (value === null || typeof value !== 'object') return json === value;
-  if (Array.isArray(value))
-    return (
-      Array.isArray(json) && json.length === value.length && value.every((one, at) => says(json[at], one))
-    );
+  if (Array.isArray(value)) {
+    if (!Array.isArray(json) || json.length !== value.length) return false;
+    for (let at = 0; at < value.length; at += 1) if (!says(json[at], value[at])) return false;
+    return true;
+  }
   if (json === null || typeof json !== 'object' || Array.isArray(json)) return false;
   let members = 0;
   for (const key in value) {

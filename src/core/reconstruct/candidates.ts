@@ -1,4 +1,5 @@
 import { type Coverage, coverage, type NonWitness } from '../coverage.ts';
+import type { NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
 import type { ServerId, StoreId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
@@ -211,10 +212,13 @@ export function storesByServer(
     if (held === undefined) stores.set(id, new Set([store]));
     else held.add(store);
   };
-  for (const info of loglets) {
-    for (const member of info.nodeset) add(member.serverId, member.storeId);
-    for (const seen of info.descriptor?.stores ?? []) add(seen.serverId, seen.storeId);
+  // Decoded loglets share a few distinct lists, so each list is read only once.
+  const lists = new Set<readonly Pick<NodesetMember, 'serverId' | 'storeId'>[]>();
+  for (const { nodeset, descriptor } of loglets) {
+    lists.add(nodeset);
+    if (descriptor !== undefined) lists.add(descriptor.stores);
   }
+  for (const list of lists) for (const { serverId, storeId } of list) add(serverId, storeId);
   return stores;
 }
 

@@ -99,7 +99,13 @@ export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvid
     return known;
   };
   for (const copy of sound.copies) addCopy(draft, copy);
-  for (const copy of sound.copies) addLineage(draft, copy.state.descriptor);
+  let previous: Descriptor | undefined;
+  for (const { state } of sound.copies) {
+    // The copies of a loglet are adjacent and usually share their descriptor. Reading it again adds no evidence, except
+    // that a disagreement is reported for each copy.
+    if (state.descriptor !== previous || disagreements.length > 0) addLineage(draft, state.descriptor);
+    previous = state.descriptor;
+  }
   for (const copy of sound.copies) addClose(draft, copy);
   for (const evidence of chains) addChain(draft, evidence);
   return { loglets: drafts, disagreements, rejected: sound.rejected, undecidable: sound.undecidable };
@@ -137,15 +143,17 @@ function addCopy(draft: GetDraft, copy: Copy): void {
  * segment that was installed but never activated would be dropped together with its acknowledged successors.
  */
 function addLineage(draft: GetDraft, descriptor: Descriptor): void {
+  const source = `the lineage of ${descriptor.logletId}`;
+  const evidence: InstallEvidence = { kind: 'extended by', by: descriptor.logletId };
   descriptor.lineage.forEach((entry: LineageEntry, index) => {
-    const info = draft(entry, `the lineage of ${descriptor.logletId}`);
+    const info = draft(entry, source);
     info.durability ??= entry.durability;
     const before = descriptor.lineage[index + 1];
     if (before !== undefined) info.predecessor ??= before.logletId;
     const { generation, chainVersion } = descriptor;
     raise(info, generation, chainVersion);
     if (index === 0) wasLast(info, { generation, version: chainVersion - 1 });
-    addOnce(info.installed, { kind: 'extended by', by: descriptor.logletId });
+    addOnce(info.installed, evidence);
   });
 }
 
@@ -154,7 +162,12 @@ function addClose(draft: GetDraft, copy: Copy): void {
   if (close === undefined) return;
   const { successor } = close;
   const info = draft(
-    { ...successor, index: descriptor.index + 1, start: close.end },
+    {
+      logletId: successor.logletId,
+      index: descriptor.index + 1,
+      start: close.end,
+      nodeset: successor.nodeset,
+    },
     `the close record on ${copy.serverId}`,
   );
   info.predecessor ??= descriptor.logletId;

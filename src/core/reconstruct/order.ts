@@ -66,18 +66,16 @@ function compareEvidence(a: ChainEvidence, b: ChainEvidence): number {
 
 /** Returns every copy of this log's loglets, from every server that answered. */
 export function copiesOf(observation: Observation, logId: LogId): Copy[] {
-  return observation.servers.flatMap(({ serverId, answer }) => {
-    if (answer.kind !== 'answered') return [];
+  const copies: Copy[] = [];
+  for (const { serverId, answer } of observation.servers) {
+    if (answer.kind !== 'answered') continue;
     const { storeId, retired } = answer.status;
-    const out = retired ? { retired } : {};
-    return logletsIn(answer.loglets, logId).map((state) => ({
-      serverId,
-      storeId,
-      offline: answer.offline,
-      state,
-      ...out,
-    }));
-  });
+    for (const state of logletsIn(answer.loglets, logId)) {
+      const copy = { serverId, storeId, offline: answer.offline, state };
+      copies.push(retired ? { ...copy, retired } : copy);
+    }
+  }
+  return copies;
 }
 
 /** Memoizes a function of an immutable object. The result is released together with the object. */

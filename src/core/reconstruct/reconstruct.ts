@@ -131,11 +131,15 @@ export function logsIn(observation: Observation): LogId[] {
   const ids = new Set<LogId>(observation.chains.map(({ chain }) => chain.logId));
   for (const { answer } of observation.servers) {
     if (answer.kind !== 'answered') continue;
-    for (const state of answer.loglets) ids.add(state.descriptor.logId);
+    for (const logId of logsAmong(answer.loglets)) ids.add(logId);
     for (const trim of answer.trims) ids.add(trim.logId);
   }
   return [...ids].sort(byName);
 }
+
+const logsAmong = once(
+  (loglets: readonly LogletState[]) => new Set(loglets.map(({ descriptor }) => descriptor.logId)),
+);
 
 /** A server with a record that cannot be read or cannot be validated may hold an unseen successor. */
 function damagedServers(observation: Observation, merged: MergedLoglets): Set<ServerId> {
@@ -210,11 +214,14 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
   if (tip === undefined || terms === undefined) return undefined;
   if (end.last.state === 'unsealable' && !consent.acceptLoss.has(logId)) return undefined;
   const segments = path
-    .map((info, index) => ({
-      ...segmentFrom(info, path[index + 1]?.start),
-      ...laterCopiesIn(info, { trimPoint, end: path[index + 1]?.start }, observation),
-      ...inheritDuty(path[index - 1], chains),
-    }))
+    // With a leading spread, Node 20 would give each segment its own hidden class, which triples its size.
+    .map((info, index) =>
+      Object.assign(
+        segmentFrom(info, path[index + 1]?.start),
+        laterCopiesIn(info, { trimPoint, end: path[index + 1]?.start }, observation),
+        inheritDuty(path[index - 1], chains),
+      ),
+    )
     .filter((segment) => segment.end === undefined || segment.end > trimPoint || segment.start >= trimPoint);
   const last = segments.at(-1);
   if (last === undefined) return undefined;
@@ -259,7 +266,7 @@ function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
   const { lost } = info;
   const loss = info.segment?.loss;
   const fields = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
-  return { ...base, ...fields, ...archiveIn(info, end) };
+  return Object.assign(base, fields, archiveIn(info, end));
 }
 
 /** A lineage does not record the kind. Without a chain that lists the loglet, only separate stripes show it. */
@@ -321,6 +328,7 @@ function laterCopiesIn(
   { servers }: Pick<Observation, 'servers'>,
 ): Pick<Segment, 'copies'> {
   if (end === undefined) return {};
+  if (info.laterCopies === undefined && !info.copies.some(({ state }) => state.later === true)) return {};
   const from = info.start > trimPoint ? info.start : trimPoint;
   const byId = new Map(servers.map((server) => [server.serverId, server]));
   const found = liveCopies(info)

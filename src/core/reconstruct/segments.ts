@@ -126,7 +126,7 @@ function judgeStripe(
   const gaps = absent
     .flatMap((gap) => without(gap, below))
     .flatMap((gap) => ownPart(gap, info.start, info.stripe));
-  const silent = silentMembers(info, context);
+  const silent = gaps.length > 0 || isOnEnsemble(info) ? silentMembers(info, context) : [];
   const isOffEnsemble =
     isOnEnsemble(info) && !copies.some(({ state }) => !state.later) && !isAwaited(info, silent);
   const size = isOffEnsemble ? copiesOffEnsemble(info) : info.nodeset.length;
@@ -219,9 +219,9 @@ export function toLaterCopy({ serverId, storeId, state }: Copy, location: Locati
 
 /** The copies that may serve entries: those of nodeset members, and later copies. */
 function giving(info: LogletInfo): Copy[] {
-  const stores = new Set(info.nodeset.map((member) => member.storeId));
+  const isMember = (storeId: StoreId) => info.nodeset.some((member) => member.storeId === storeId);
   return info.copies.filter(
-    ({ retired, storeId, state }) => retired !== true && (stores.has(storeId) || state.later === true),
+    ({ retired, storeId, state }) => retired !== true && (isMember(storeId) || state.later === true),
   );
 }
 
@@ -253,7 +253,7 @@ function wholeCopies(
 ): number {
   if (to === undefined) return copies.length;
   const lacks = (copy: Copy) => uncovered({ from, to }, [copy]).flatMap((gap) => without(gap, lost));
-  return copies.filter((copy) => lacks(copy).length === 0).length;
+  return copies.filter((copy) => holdsAll(copy, { from, to }) || lacks(copy).length === 0).length;
 }
 
 /** Like `uncovered`, for the copies of a loglet whose stripes may have separate nodesets. */
@@ -273,6 +273,7 @@ export function uncovered(
   span: { from: Position; to: Position },
   copies: readonly Copy[],
 ): { from: Position; to: Position }[] {
+  if (copies.some((copy) => holdsAll(copy, span))) return [];
   const held = copies.flatMap(intactRuns).sort((a, b) => ascending(a.from, b.from));
   const gaps: { from: Position; to: Position }[] = [];
   let reached = span.from;
@@ -283,6 +284,11 @@ export function uncovered(
   }
   if (reached < span.to) gaps.push({ from: reached, to: span.to });
   return gaps;
+}
+
+/** Detects the usual case, an undamaged copy of the whole span, without computing any intervals. */
+function holdsAll({ state }: Copy, { from, to }: Span): boolean {
+  return state.corrupt === undefined && state.firstHeld <= from && givenTail(state) >= to;
 }
 
 /** A copy serves [firstHeld, givenTail), except for the positions whose checksum failed. */

@@ -108,10 +108,10 @@ export function dismissedIn(chains: readonly ChainEvidence[]): Pick<Chain, 'dism
 
 /** The largest chain version in any of the evidence. */
 export function versionSeen(copies: readonly Copy[], chains: readonly ChainEvidence[]): number {
-  const seen = copies.flatMap(({ state: { descriptor, activatedAt, close } }) => [
-    descriptor.chainVersion,
-    activatedAt ?? 0,
-    close?.successor.chainVersion ?? 0,
-  ]);
-  return [...seen, ...chains.map(({ chain }) => chain.version)].reduce((a, b) => Math.max(a, b), 0);
+  let seen = chains.reduce((most, { chain }) => Math.max(most, chain.version), 0);
+  for (const { state } of copies) {
+    const { descriptor, activatedAt = 0, close } = state;
+    seen = Math.max(seen, descriptor.chainVersion, activatedAt, close?.successor.chainVersion ?? 0);
+  }
+  return seen;
 }

@@ -1,19 +1,13 @@
-import type { Chain } from '../../core/chain.ts';
+import { type Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
-import type { Location } from '../../core/durability.ts';
+import { type Descriptor } from '../../core/descriptor.ts';
+import { type Location } from '../../core/durability.ts';
 import { attempt, DrError, ignorePortError, isPortError, UnknownVersion } from '../../core/errors.ts';
-import type {
-  ChainEvidence,
-  Observation,
-  ObservedServer,
-  RejectedEvidence,
-  ServerAnswer,
-} from '../../core/evidence.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
+import { type ChainEvidence, type Observation, type ObservedServer, type RejectedEvidence, type ServerAnswer } from '../../core/evidence.ts';
+import { type LogId, type ServerId } from '../../core/ids.ts';
+import { type InventoryItem } from '../../log/LogServer.ts';
+import { type MetaStore } from '../../log/MetaStore.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
-import type { InventoryItem } from '../../log/LogServer.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
@@ -133,22 +127,25 @@ function universe(
     // A live server's answer takes precedence over a copy of its directory.
     if ((all.get(id)?.kind ?? 'silent') === 'silent') all.set(id, answer);
   }
-  // Copies of one loglet share their descriptor.
-  const seen = new Set<Descriptor>();
   const ensembles = new Set(cluster.ensemble ? [cluster.ensemble.serverId] : []);
-  for (const answer of [...all.values()]) {
-    if (answer.kind === 'silent') continue;
-    if (answer.status.kind === 'zookeeper') ensembles.add(answer.status.serverId);
-    for (const { descriptor } of answer.kind === 'answered' ? answer.loglets : []) {
-      if (seen.has(descriptor)) continue;
-      seen.add(descriptor);
-      if (descriptor.kind === 'zookeeper') ensembles.add(descriptor.sequencer.serverId);
-      for (const { nodeset } of [descriptor, ...descriptor.lineage])
-        for (const member of nodeset) locations.set(member.serverId, member.location);
-      for (const seen of descriptor.stores)
-        if (!locations.has(seen.serverId)) locations.set(seen.serverId, '');
-    }
+  for (const answer of all.values())
+    if (answer.kind !== 'silent' && answer.status.kind === 'zookeeper') ensembles.add(answer.status.serverId);
+  // Copies of one loglet share their descriptor, and descriptors share a few distinct lists of servers.
+  const descriptors = new Set<Descriptor>();
+  for (const answer of all.values())
+    if (answer.kind === 'answered') for (const { descriptor } of answer.loglets) descriptors.add(descriptor);
+  const storeLists = new Set<Descriptor['stores']>();
+  const lastUse = new Map<Descriptor['nodeset'], number>();
+  let uses = 0;
+  for (const { kind, sequencer, nodeset, lineage, stores } of descriptors) {
+    if (kind === 'zookeeper') ensembles.add(sequencer.serverId);
+    storeLists.add(stores);
+    lastUse.set(nodeset, uses++);
+    for (const entry of lineage) lastUse.set(entry.nodeset, uses++);
   }
+  for (const stores of storeLists) for (const { serverId } of stores) locations.set(serverId, '');
+  for (const [nodeset] of [...lastUse].sort(([, a], [, b]) => a - b))
+    for (const member of nodeset) locations.set(member.serverId, member.location);
   for (const [id, location] of cluster.locations) locations.set(id, location);
   return [...locations.keys()].sort().map((serverId) => ({
     serverId,

@@ -9,7 +9,7 @@ import type { Clock } from '../../system/ports.ts';
 import type { InventoryItem, LogServer } from '../LogServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
-import { assertExists, stateOf, toBareState } from './machine/commands.ts';
+import { assertExists, stateOf } from './machine/commands.ts';
 import type { CheckedRecord, LogStore } from './store.ts';
 import { entryOf, ignoreCorruption } from './store.ts';
 
@@ -41,7 +41,7 @@ export function listStoredInventory(
 ): AsyncIterable<InventoryItem | StoredLoglet> {
   return listItems(store, status, query, (record) => ({
     logletId: record.logletId,
-    state: toBareState(record),
+    state: record,
     descriptor: assertExists(record, store.descriptorBytes(record.logletId)),
   }));
 }
@@ -61,7 +61,21 @@ async function* listItems<Loglet>(
   for (;;) {
     const page = store.logletIds({ ...query, ...(after !== undefined && { after }), limit: PAGE });
     for (const logletId of page) {
-      const item = yield* logletItem(store, logletId, { check, budget, loglet });
+      let item: InventoryItem | Loglet | undefined;
+      try {
+        // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost more than
+        // reading it.
+        const steps = checkedRecord(store, logletId, check, budget);
+        let step = steps.next();
+        for (; step.done !== true; step = steps.next()) {
+          if (step.value instanceof Promise) await step.value;
+          else yield step.value;
+        }
+        item = step.value && loglet(step.value);
+      } catch (error) {
+        item = damagedItem(store, logletId, error);
+      }
+      // A loglet may have been dropped after the page was read.
       if (item !== undefined) {
         loglets += 1;
         yield item;
@@ -90,28 +104,12 @@ function* trims(store: LogStore, query: { readonly logId?: LogId }): Iterable<In
   } while (after !== undefined);
 }
 
-/**
- * Returns `undefined` if the loglet was dropped after the page was read. A damaged record is reported, never omitted.
- */
-async function* logletItem<Loglet>(
-  store: LogStore,
-  logletId: LogletId,
-  {
-    check,
-    budget,
-    loglet,
-  }: { check: EntryCheck | undefined; budget: Budget; loglet: (record: CheckedRecord) => Loglet },
-): AsyncGenerator<InventoryItem, InventoryItem | Loglet | undefined> {
-  try {
-    const record =
-      check === undefined ? store.loglet(logletId) : yield* checkedRecord(store, logletId, check, budget);
-    return record && loglet(record);
-  } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-    // The descriptor's digest is in a record of its own, which may be intact.
-    const descriptorDigest = ignoreCorruption(() => store.loglet(logletId))?.descriptorDigest;
-    return { item: 'damaged', logletId, detail: error.message, ...omitUndefined({ descriptorDigest }) };
-  }
+/** A damaged record is reported, never omitted. Any other error is thrown again. */
+function damagedItem(store: LogStore, logletId: LogletId, error: unknown): InventoryItem {
+  if (!isPortError(error, 'corrupt')) throw error;
+  // The descriptor's digest is in a record of its own, which may be intact.
+  const descriptorDigest = ignoreCorruption(() => store.loglet(logletId))?.descriptorDigest;
+  return { item: 'damaged', logletId, detail: error.message, ...omitUndefined({ descriptorDigest }) };
 }
 
 /** Controls how entries are verified against their checksums during an inventory. */
@@ -137,17 +135,17 @@ interface Budget {
 }
 
 /**
- * Verifies every entry of this copy. Yields heartbeats, then returns the record, or `undefined` if the loglet was
- * dropped.
+ * Verifies every entry of this copy if `check` is given. Yields heartbeats, and promises that the caller must await.
+ * Returns the record, or `undefined` if the loglet was dropped.
  */
-async function* checkedRecord(
+function* checkedRecord(
   store: LogStore,
   logletId: LogletId,
-  check: EntryCheck,
+  check: EntryCheck | undefined,
   budget: Budget,
-): AsyncGenerator<InventoryItem, CheckedRecord | undefined> {
+): Generator<InventoryItem | Promise<void>, CheckedRecord | undefined> {
   const before = store.loglet(logletId);
-  if (before === undefined) return undefined;
+  if (before === undefined || check === undefined) return before;
   const known = before.corrupt ?? [];
   const broken: Position[] = [];
   let isWhole = true;
@@ -161,7 +159,7 @@ async function* checkedRecord(
     const entry = entryOf(store, before, position);
     if (entry === undefined || crc32c(entry.payload) !== entry.crc) {
       broken.push(position);
-      await check.note(logletId, position);
+      yield check.note(logletId, position);
     }
     budget.bytes -= (entry?.payload.length ?? 0) + ENTRY_COST_BYTES;
     // If the check stops at the damage limit or at the deadline, it says nothing about the remaining entries.
@@ -177,12 +175,14 @@ async function* checkedRecord(
   if (record === undefined) return undefined;
   // Include damage that could not be recorded, but not positions that were trimmed in the meantime.
   const found = broken.filter((position) => position >= record.firstHeld);
-  const corrupt = union([...(record.corrupt ?? []), ...found.map(spanAt)]);
-  return {
-    ...record,
-    ...(corrupt.length > 0 && { corrupt: corrupt.slice(0, LIMITS.corruptPerCopy) }),
-    ...(isWhole && { checkedTo: before.localTail }),
-  };
+  const checked: { -readonly [Key in keyof CheckedRecord]: CheckedRecord[Key] } = Object.assign({}, record);
+  if (record.corrupt !== undefined || found.length > 0)
+    checked.corrupt = union([...(record.corrupt ?? []), ...found.map(spanAt)]).slice(
+      0,
+      LIMITS.corruptPerCopy,
+    );
+  if (isWhole) checked.checkedTo = before.localTail;
+  return checked;
 }
 
 /** Lists each loglet's entries at or above its final end. These entries are kept and listed, but never served. */

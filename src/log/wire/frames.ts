@@ -4,6 +4,7 @@ import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled } from '../../core/codec/remembered.ts';
+import { logletStateSchema } from '../../core/codec/shapes.ts';
 import { PortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
@@ -113,6 +114,7 @@ export type InventoryItem =
 /** A loglet whose descriptor is still in its stored, undecoded form. */
 export interface StoredLoglet {
   readonly logletId: LogletId;
+  /** May be a store's record, with further members. Those are not sent. */
   readonly state: Omit<LogletState, 'descriptor'>;
   readonly descriptor: Uint8Array;
 }
@@ -129,7 +131,8 @@ export function encodeInventoryItem(item: object): Buffer {
 }
 
 export function encodeInventoryLoglet({ logletId, state, descriptor }: StoredLoglet): Buffer {
-  const text = Buffer.from(toJson({ logletId, ...state }));
+  const members = Object.entries(state).filter(([key]) => Object.hasOwn(logletStateSchema.shape, key));
+  const text = Buffer.from(toJson({ logletId, ...Object.fromEntries(members) }));
   const length = Buffer.allocUnsafe(4);
   length.writeUInt32BE(text.length);
   return encodeRecord(LOGLET, [length, text, descriptor]);

@@ -28,10 +28,12 @@ test('rejects a replication policy that names no scope', () => {
   expect([isTaken({ zone: 2 }), isTaken({})]).toEqual([true, false]);
 });
 
-test('splits a document between array elements, and the pieces join to the same JSON', () => {
-  const plan = { logs: ['first', 'second'], risks: [] };
+test('splits a document between the segments of one log, and the pieces join to the same JSON', () => {
+  const nodeset = [{ serverId: 's1' }, { serverId: 's2' }];
+  const segments = Array.from({ length: 2_000 }, (_, index) => ({ start: BigInt(index), nodeset }));
+  const plan = { logs: [{ segments, chain: { segments } }], risks: [], at: new Date(0) };
   const pieces = [...toJsonPieces(plan)];
-  expect(pieces.filter((piece) => /first|second/.test(piece))).toHaveLength(2);
+  expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(40_000);
   expect(pieces.join('')).toBe(toJson(plan, 2));
 });
 

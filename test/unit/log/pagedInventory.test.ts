@@ -6,7 +6,7 @@ import { Descriptors } from '../../../src/core/codec/descriptor.ts';
 import { descriptorSchema, lineageEntrySchema } from '../../../src/core/codec/shapes.ts';
 import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
 import { isPortError } from '../../../src/core/errors.ts';
-import type { LogletState } from '../../../src/core/logletState.ts';
+import type { CloseRecord, LogletState } from '../../../src/core/logletState.ts';
 import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../../../src/log/wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../../../src/log/wire/inventory/decode.ts';
 import { PageEncoder } from '../../../src/log/wire/inventory/encode.ts';
@@ -22,6 +22,8 @@ const STATES: LogletState[] = [];
 for await (const item of cluster.server('s1').inventory())
   if (item.item === 'loglet') STATES.push(item.state);
 const LAST = STATES.at(-1) as LogletState;
+const CLOSED = STATES[20] as LogletState;
+const CLOSE = CLOSED.close as CloseRecord;
 
 function stored({ descriptor, ...state }: LogletState): StoredLoglet {
   return { logletId: descriptor.logletId, state, descriptor: Buffer.from(canonicalJson(descriptor)) };
@@ -109,6 +111,44 @@ test.each<[string, Partial<LogletState>]>([
   const bytes = encode(changed.map(stored), received);
   expect((await decode(bytes, received)).states).toEqual(changed);
   expect(bytes.toString().split('"rows"')).toHaveLength(2);
+});
+
+test.each<[string, Partial<LogletState>]>([
+  ['seal', { sealed: false }],
+  ['tail', { localTail: 77n }],
+  ['commit', { knownCommitted: 77n }],
+  ['trim', { firstHeld: 77n }],
+  ['tail at the seal', { tailAtSeal: 77n }],
+  ['activation', { activatedAt: 777 }],
+  ['check', { checkedTo: 77n }],
+  ['role', { later: true }],
+  ['stripe', { stripe: { index: 1, count: 2 } }],
+  ['damage', { corrupt: [{ from: 1n, to: 2n }] }],
+  ['end', { close: { ...CLOSE, end: 77n } }],
+  ['accepted loss', { close: { ...CLOSE, lossAccepted: true } }],
+  [
+    'successor',
+    { close: { ...CLOSE, successor: { ...CLOSE.successor, logletId: LAST.descriptor.logletId } } },
+  ],
+  [
+    'nodeset',
+    { close: { ...CLOSE, successor: { ...CLOSE.successor, nodeset: CLOSE.successor.nodeset.slice(1) } } },
+  ],
+])('the copies of two servers stay distinct if their %s differs', async (_, change) => {
+  const descriptors = new Descriptors();
+  for (const state of [CLOSED, { ...CLOSED, ...change }, CLOSED])
+    expect((await decode(encode([stored(state)]), new Map(), descriptors)).states).toEqual([state]);
+});
+
+test('servers that hold different subsets of a log each decode to their own loglets', async () => {
+  await fc.assert(
+    fc.asyncProperty(fc.array(fc.subarray(STATES), { minLength: 3, maxLength: 3 }), async (servers) => {
+      const descriptors = new Descriptors();
+      for (const states of servers)
+        expect((await decode(encode(states.map(stored)), new Map(), descriptors)).states).toEqual(states);
+    }),
+    { numRuns: 3 },
+  );
 });
 
 test('a known page has `checkedTo` only if this request verified its entries', async () => {

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { upgradeDamageLists } from '../../../compat/formats/logServer.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/chain.ts';
+import { SHARED_PLACEMENT } from '../../../core/codec/chain.ts';
 import {
   crc32c,
   logIdSchema,
@@ -11,8 +12,10 @@ import {
   spanSchema,
   toJson,
 } from '../../../core/codec/common.ts';
+import { leanDescriptorSchema } from '../../../core/codec/descriptor.ts';
 import { compiled } from '../../../core/codec/remembered.ts';
 import {
+  closeRecordSchema,
   descriptorSchema,
   logletStateSchema,
   logTrimSchema,
@@ -65,8 +68,9 @@ export class LmdbView implements View {
   }
 
   protected recordAt<T>(key: string, schema: z.ZodType<T>): T | undefined {
-    const stored = this.databases.records.getBinary(key);
-    return stored && decodeRecord(key, stored, schema);
+    // LMDB reuses this buffer for the next read. Its `length` is that of the value, which may be less than its size.
+    const stored = this.databases.records.getBinaryFast(key);
+    return stored && decodeRecord(key, stored.subarray(0, stored.length), schema);
   }
 
   *logletsOf(logId: LogId): Iterable<LogletId> {
@@ -132,6 +136,9 @@ export const logletRecordSchema = logletStateSchema.omit({ descriptor: true, che
   logId: logIdSchema,
   copy: z.number().int().min(1),
   start: positionSchema,
+  close: closeRecordSchema
+    .extend({ successor: closeRecordSchema.shape.successor.extend({ nodeset: SHARED_PLACEMENT.nodeset }) })
+    .exactOptional(),
   // A response lists at most a thousand damaged spans, but the stored record has no such limit.
   corrupt: z.array(spanSchema).exactOptional(),
 }) satisfies z.ZodType<LogletRecord>;
@@ -172,7 +179,7 @@ export function assertKnownRecords({ records }: Databases): void {
   const schemas: readonly (readonly [prefix: string, schema: z.ZodType])[] = [
     [KEYS.trim(''), logTrimSchema],
     [KEYS.loglet(''), logletRecordSchema],
-    [KEYS.descriptor(''), descriptorSchema],
+    [KEYS.descriptor(''), leanDescriptorSchema],
   ];
   for (const [prefix, schema] of schemas)
     for (const { key, value } of records.getRange({ start: prefix, end: prefix + AFTER_ALL })) {

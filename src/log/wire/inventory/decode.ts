@@ -1,20 +1,26 @@
 import type { z } from 'zod';
 import { canonicalJson, sha256 } from '../../../core/canonical.ts';
+import { positionSchema, sequencerSchema } from '../../../core/codec/common.ts';
 import { type Descriptors, leanDescriptorSchema } from '../../../core/codec/descriptor.ts';
-import { compiled } from '../../../core/codec/remembered.ts';
+import { compiled, says } from '../../../core/codec/remembered.ts';
 import { type Descriptor, knowDescriptorDigest, type LineageEntry } from '../../../core/descriptor.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
+import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { CloseRecord, LogletState } from '../../../core/logletState.ts';
+import type { LogletState } from '../../../core/logletState.ts';
+import { once } from '../../../core/reconstruct/order.ts';
 import { brokenInventory, decodeItem, type InventoryItem, splitRecords } from '../frames.ts';
 import {
   descriptorRowSchema,
   KNOWN_PAGE,
   knownPageSchema,
   type LineageRow,
+  lineageValuesSchema,
+  otherMembersSchema,
   PAGE,
   pageSchema,
   type Row,
+  stateRowSchema,
 } from './format.ts';
 
 /** The loglets of each page, by the page's fingerprint. */
@@ -63,12 +69,18 @@ function markChecked(state: LogletState, checked: boolean, descriptors: Descript
 }
 
 const { shape } = leanDescriptorSchema;
+const OTHER_MEMBERS = otherMembersSchema.keyof().options;
 
 /** A lineage entry as it arrived. It is decoded once, when the first descriptor needs it. */
 interface LazyEntry {
   readonly row: LineageRow;
-  decoded?: { readonly text: string; readonly value: LineageEntry };
+  value: LineageEntry | undefined;
+  /** The canonical JSON of `value`. */
+  text: string | undefined;
 }
+
+/** The canonical JSON of a value that many loglets share. */
+const sharedText = once((value: object) => canonicalJson(value));
 
 /** Decodes the rows of one response, which may refer to its earlier parts and lineages. */
 class RowDecoder {
@@ -77,6 +89,8 @@ class RowDecoder {
   readonly #values = new Map<z.ZodType, Map<number, unknown>>();
   /** The latest lineage of each log, by the text of the log's id. */
   readonly #lineages = new Map<string, readonly LazyEntry[]>();
+  /** The latest sequencer on each server. It changes only when the server restarts. */
+  readonly #sequencers = new Map<unknown, Descriptor['sequencer']>();
 
   constructor(descriptors: Descriptors) {
     this.#descriptors = descriptors;
@@ -88,38 +102,46 @@ class RowDecoder {
   }
 
   #decodeRow(row: Row): LogletState {
-    const [[digest, firstHeld, localTail, knownCommitted, sealed, tailAtSeal, activatedAt, , other]] = row;
-    const [, , checkedTo, log, added, reused, descriptorRow] = row;
+    const [stateRow, successorNodeset, checkedText, log, added, reused, descriptorRow] = row;
     const lineage = this.#extendLineage(log, added, reused);
-    const known = this.#descriptors.latest(digest);
+    const nodeset = successorNodeset === null ? undefined : this.#value(successorNodeset, shape.nodeset);
+    const known = this.#descriptors.latest(String(stateRow[0]));
+    if (known !== undefined) {
+      adoptEntries(lineage, known.descriptor);
+      if (isRowOf(row, known) && nodeset === known.close?.successor.nodeset) return known;
+    }
+    const [digest, firstHeld, localTail, knownCommitted, sealed, tailAtSeal, activatedAt, close, other] =
+      compiled(stateRowSchema).parse(stateRow);
+    const descriptor = known?.descriptor ?? this.#decodeDescriptor(descriptorRow, { digest, log, lineage });
+    // Each bigint is a separate allocation, and most positions of a copy equal its tail.
+    const position = (value: Position): Position => (value === localTail ? localTail : value);
     const state: { -readonly [Key in keyof LogletState]: LogletState[Key] } = {
-      descriptor: known?.descriptor ?? this.#decodeDescriptor(descriptorRow, { digest, log, lineage }),
+      descriptor,
       descriptorDigest: known?.descriptorDigest ?? digest,
-      firstHeld,
+      firstHeld: firstHeld === descriptor.start ? descriptor.start : firstHeld,
       localTail,
       sealed,
-      knownCommitted,
+      knownCommitted: position(knownCommitted),
     };
-    const close = this.#decodeClose(row);
     if (activatedAt !== null) state.activatedAt = activatedAt;
-    if (tailAtSeal !== null) state.tailAtSeal = tailAtSeal;
-    if (close !== undefined) state.close = close;
-    if (checkedTo !== null) state.checkedTo = checkedTo;
+    if (tailAtSeal !== null) state.tailAtSeal = position(tailAtSeal);
+    if (close !== null) {
+      if (nodeset === undefined) throw brokenInventory('a close record has no nodeset');
+      const [end, logletId, chainVersion, lossAccepted] = close;
+      const record = { end: position(end), successor: { logletId, nodeset, chainVersion } };
+      state.close = lossAccepted ? { ...record, lossAccepted } : record;
+    }
+    if (checkedText !== null) state.checkedTo = position(compiled(positionSchema).parse(checkedText));
     return this.#descriptors.share(Object.assign(state, other));
-  }
-
-  #decodeClose([[, , , , , , , close], nodeset]: Row): CloseRecord | undefined {
-    if (close === null) return undefined;
-    const [end, logletId, chainVersion, lossAccepted] = close;
-    const successor = { logletId, nodeset: this.#value(nodeset ?? -1, shape.nodeset), chainVersion };
-    return lossAccepted ? { end, successor, lossAccepted } : { end, successor };
   }
 
   #extendLineage(log: number, added: readonly LineageRow[], reused: number): readonly LazyEntry[] {
     const previous = this.#lineages.get(this.#text(log)) ?? [];
     if (reused > previous.length || added.length + reused > LIMITS.lineageLength)
       throw brokenInventory('a lineage refers to entries that were not sent');
-    const lineage = [...added.map((row) => ({ row })), ...previous.slice(0, reused)];
+    const lineage = added
+      .map((row): LazyEntry => ({ row, value: undefined, text: undefined }))
+      .concat(previous.slice(0, reused));
     this.#lineages.set(this.#text(log), lineage);
     return lineage;
   }
@@ -143,11 +165,12 @@ class RowDecoder {
       restored,
     ] = parts;
     const entries = lineage.map((entry) => this.#decodeEntry(entry));
+    const lineageText = lineage.reduce((all, { text }) => (all === '' ? `${text}` : `${all},${text}`), '');
     const text = (part: number): string => this.#text(part);
     const stored =
       `{"chainDigest":"${chainDigest}","chainVersion":${chainVersion},"clusterId":${text(clusterId)},` +
       `"createdAt":${createdAt},"durability":${text(durability)},"generation":${text(generation)},` +
-      `"index":${index},"kind":${text(kind)},"lineage":[${entries.map((entry) => entry.text)}],` +
+      `"index":${index},"kind":${text(kind)},"lineage":[${lineageText}],` +
       `"logId":${text(log)},"logletId":"${logletId}","nextRules":${text(nextRules)},` +
       `"nodeset":${text(nodeset)},${restored === null ? '' : `"restored":${text(restored)},`}` +
       `"retired":${text(retired)},"sequencer":${canonicalJson(sequencer)},"snapshots":${text(snapshots)},` +
@@ -165,10 +188,10 @@ class RowDecoder {
       durability: this.#value(durability, shape.durability),
       nextRules: this.#value(nextRules, shape.nextRules),
       snapshots: this.#value(snapshots, shape.snapshots),
-      sequencer: validate(sequencer, shape.sequencer),
+      sequencer: this.#decodeSequencer(sequencer),
       chainVersion,
       generation: this.#value(generation, shape.generation),
-      lineage: entries.map((entry) => entry.value),
+      lineage: entries,
       chainDigest,
       retired: this.#value(retired, shape.retired),
       stores: this.#value(stores, shape.stores),
@@ -180,21 +203,25 @@ class RowDecoder {
     return descriptor;
   }
 
-  #decodeEntry(entry: LazyEntry): NonNullable<LazyEntry['decoded']> {
-    if (entry.decoded !== undefined) return entry.decoded;
-    const [logletId, index, start, durability, nodeset] = entry.row;
-    const json = {
-      logletId,
-      index,
-      start,
-      nodeset: this.#value(nodeset, shape.nodeset),
-      durability: this.#value(durability, shape.durability),
-    };
-    entry.decoded = {
-      value: validate(json, shape.lineage.element),
-      text: `{"durability":${this.#text(durability)},"index":${index},"logletId":"${logletId}","nodeset":${this.#text(nodeset)},"start":"${start}"}`,
-    };
-    return entry.decoded;
+  #decodeSequencer(json: unknown): Descriptor['sequencer'] {
+    const serverId = (json as { readonly serverId?: unknown } | null | undefined)?.serverId;
+    const before = this.#sequencers.get(serverId);
+    if (before !== undefined && says(json, before)) return before;
+    const sequencer = validate(json, sequencerSchema);
+    this.#sequencers.set(serverId, sequencer);
+    return sequencer;
+  }
+
+  /** Also sets the entry's text. The text is derived from the value, so a descriptor's digest vouches for the value. */
+  #decodeEntry(entry: LazyEntry): LineageEntry {
+    if (entry.value === undefined) {
+      const [logletId, index, start] = validate(entry.row.slice(0, 3), lineageValuesSchema);
+      const durability = this.#value(entry.row[3], shape.durability);
+      entry.value = { logletId, index, start, nodeset: this.#value(entry.row[4], shape.nodeset), durability };
+    }
+    const { logletId, index, start, nodeset, durability } = entry.value;
+    entry.text ??= `{"durability":${sharedText(durability)},"index":${index},"logletId":"${logletId}","nodeset":${sharedText(nodeset)},"start":"${start}"}`;
+    return entry.value;
   }
 
   #text(part: number): string {
@@ -210,9 +237,39 @@ class RowDecoder {
       values = new Map();
       this.#values.set(schema, values);
     }
-    if (!values.has(part)) values.set(part, validate(JSON.parse(this.#text(part)), schema));
-    return values.get(part) as T;
+    const known = values.get(part) as T | undefined;
+    if (known !== undefined) return known;
+    const value = validate(JSON.parse(this.#text(part)), schema);
+    values.set(part, value);
+    return value;
   }
+}
+
+/** Takes the entries from a descriptor that another server has sent, so that later descriptors share them. */
+function adoptEntries(lineage: readonly LazyEntry[], descriptor: Descriptor): void {
+  lineage.forEach((entry, at) => {
+    entry.value ??= descriptor.lineage[at];
+  });
+}
+
+/** Reports whether a row would decode to this copy, apart from the successor's nodeset. Comparing is faster than decoding. */
+function isRowOf([stateRow, , checkedTo]: Row, state: LogletState): boolean {
+  const { close } = state;
+  if (OTHER_MEMBERS.some((key) => state[key] !== undefined)) return false;
+  const expected = [
+    state.descriptorDigest,
+    state.firstHeld,
+    state.localTail,
+    state.knownCommitted,
+    state.sealed,
+    state.tailAtSeal ?? null,
+    state.activatedAt ?? null,
+    close
+      ? [close.end, close.successor.logletId, close.successor.chainVersion, close.lossAccepted === true]
+      : null,
+    null,
+  ];
+  return says(stateRow, expected) && says(checkedTo, state.checkedTo ?? null);
 }
 
 /** The server has verified the digest, so a value that fails its schema is in a newer format and is not damaged. */

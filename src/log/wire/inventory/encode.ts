@@ -1,7 +1,10 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { toJson } from '../../../core/codec/common.ts';
+import type { NodesetMember } from '../../../core/durability.ts';
+import { once } from '../../../core/reconstruct/order.ts';
 import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../frames.ts';
 import { DESCRIPTOR_KEYS, FINGERPRINT_LENGTH, KNOWN_PAGE, LINEAGE_KEYS, PAGE } from './format.ts';
+import { type Lineage, MemberSplitter, type Members, splitLineage } from './split.ts';
 
 /** A page ends once its loglets have this many stored bytes, whatever their ids. */
 const PAGE_BYTES = 1024 * 1024;
@@ -9,19 +12,44 @@ const BYTES_PER_SPAN = 64;
 /** The number of parts and of lineages that an encoder remembers. It bounds the memory that one response uses. */
 const REMEMBERED = 4_096;
 
-/** The JSON text of each member of an object. */
-type Members<Key extends string> = Readonly<Record<Key, string>>;
+type DescriptorKey = (typeof DESCRIPTOR_KEYS)[number];
+
+/** The index of each member of a split descriptor. */
+const AT = Object.fromEntries(DESCRIPTOR_KEYS.map((key, at) => [key, at])) as Record<DescriptorKey, number>;
+/** The members in the order of `descriptorRowSchema`. */
+const VALUES = [AT.logletId, AT.index, AT.start, AT.chainVersion, AT.chainDigest, AT.createdAt, AT.sequencer];
+const PARTS = [
+  AT.clusterId,
+  AT.durability,
+  AT.generation,
+  AT.kind,
+  AT.nextRules,
+  AT.nodeset,
+  AT.retired,
+  AT.snapshots,
+  AT.stores,
+];
+
+/** A store shares the decoded nodesets among its records, so each is serialized only once. */
+const describeNodeset = once((nodeset: readonly NodesetMember[]) => {
+  const text = JSON.stringify(nodeset);
+  return { text, digest: sha256(text) };
+});
+
+const utf8 = new TextDecoder();
 
 interface SplitLoglet {
   readonly loglet: StoredLoglet;
-  readonly members: Members<(typeof DESCRIPTOR_KEYS)[number]>;
+  readonly members: Members;
 }
 
 /** Encodes the loglets of one response as pages (see `format.ts`). */
 export class PageEncoder {
   readonly #known: ReadonlySet<string>;
   readonly #parts = new Map<string, number>();
-  readonly #lineages = new Map<string, readonly string[]>();
+  readonly #lineages = new Map<string, Lineage>();
+  readonly #descriptors = new MemberSplitter(DESCRIPTOR_KEYS);
+  readonly #entries = new MemberSplitter(LINEAGE_KEYS);
   #partCount = 0;
   #newParts: string[] = [];
   #loglets: StoredLoglet[] = [];
@@ -55,18 +83,23 @@ export class PageEncoder {
 
   #encodePage(loglets: readonly StoredLoglet[]): Buffer | undefined {
     const states = loglets.map(encodeState);
-    const nodesets = loglets.map(({ state }) => state.close && JSON.stringify(state.close.successor.nodeset));
+    const nodesets = loglets.map(
+      ({ state }) => state.close && describeNodeset(state.close.successor.nodeset),
+    );
     const ids = loglets.map(({ logletId }) => logletId);
-    const fingerprint = sha256(`${ids}\n${states}\n${nodesets}`).slice(0, FINGERPRINT_LENGTH);
+    const fingerprint = sha256(`${ids}\n${states}\n${nodesets.map((one) => one?.digest)}`).slice(
+      0,
+      FINGERPRINT_LENGTH,
+    );
     if (this.#known.has(fingerprint)) {
       const checked = loglets.every(({ state }) => state.checkedTo === state.localTail);
       if (checked || loglets.every(({ state }) => state.checkedTo === undefined))
         return encodeRecord(KNOWN_PAGE, [Buffer.from(JSON.stringify({ fingerprint, checked }))]);
     }
-    const split = loglets.flatMap((loglet) => splitLoglet(loglet) ?? []);
-    if (split.length < loglets.length) return undefined;
+    const split = loglets.map((loglet) => this.#split(loglet));
+    if (!split.every((one) => one !== undefined)) return undefined;
     const rows = split.map(({ loglet, members }, at) => {
-      const successor = this.#optionalPart(nodesets[at]);
+      const successor = this.#optionalPart(nodesets[at]?.text);
       const checkedTo = encodePosition(loglet.state.checkedTo);
       return `[${states[at]},${successor},${checkedTo},${this.#encodeLineage(members)},${this.#encodeDescriptor(members)}]`;
     });
@@ -76,28 +109,32 @@ export class PageEncoder {
     ]);
   }
 
-  /** Returns three elements of a row: the log, the new entries, and the number of reused entries. */
-  #encodeLineage({ logId, lineage }: SplitLoglet['members']): string {
-    const entries = splitLineage(lineage);
-    const previous = this.#lineages.get(logId);
-    if (previous !== undefined || this.#lineages.size < REMEMBERED) this.#lineages.set(logId, entries);
-    const from = entries.indexOf(previous?.[0] ?? '');
-    const continues = from >= 0 && entries.slice(from).every((entry, at) => entry === previous?.[at]);
-    const added = continues ? entries.slice(0, from) : entries;
-    const rows = added.map((entry) => {
-      const { logletId, index, start, durability, nodeset } = splitMembers(entry, LINEAGE_KEYS);
-      return `[${logletId},${index},${start},${this.#part(durability)},${this.#part(nodeset)}]`;
-    });
-    return `${this.#part(logId)},[${rows}],${entries.length - added.length}`;
+  /** Returns `undefined` unless the descriptor is the canonical JSON of this loglet. */
+  #split(loglet: StoredLoglet): SplitLoglet | undefined {
+    const members = this.#descriptors.split(utf8.decode(loglet.descriptor));
+    const isComplete = members.every((text, at) => text !== '' || DESCRIPTOR_KEYS[at] === 'restored');
+    return isComplete && members[AT.logletId] === `"${loglet.logletId}"` ? { loglet, members } : undefined;
   }
 
-  #encodeDescriptor(members: SplitLoglet['members']): string {
-    const { logletId, index, start, chainVersion, chainDigest, createdAt, sequencer } = members;
-    const { clusterId, durability, generation, kind, nextRules, nodeset, retired, snapshots, stores } =
-      members;
-    const shared = [clusterId, durability, generation, kind, nextRules, nodeset, retired, snapshots, stores];
-    const parts = `[${shared.map((text) => this.#part(text))},${this.#optionalPart(members.restored)}]`;
-    return `[${logletId},${index},${start},${chainVersion},${chainDigest},${createdAt},${sequencer},${parts}]`;
+  /** Returns three elements of a row: the log, the new entries, and the number of reused entries. */
+  #encodeLineage(members: Members): string {
+    const log = members[AT.logId] ?? '';
+    const previous = this.#lineages.get(log);
+    const { lineage, added } = splitLineage(members[AT.lineage] ?? '', previous);
+    if (previous !== undefined || this.#lineages.size < REMEMBERED) this.#lineages.set(log, lineage);
+    const rows = added.map((entry) => {
+      const [durability = '', index, logletId, nodeset = '', start] = this.#entries.split(entry);
+      return `[${logletId},${index},${start},${this.#part(durability)},${this.#part(nodeset)}]`;
+    });
+    return `${this.#part(log)},[${rows}],${lineage.lengths.length - added.length}`;
+  }
+
+  #encodeDescriptor(members: Members): string {
+    let row = '[';
+    for (const at of VALUES) row += `${members[at]},`;
+    row += '[';
+    for (const at of PARTS) row += `${this.#part(members[at] ?? '')},`;
+    return `${row}${this.#optionalPart(members[AT.restored])}]]`;
   }
 
   #optionalPart(text: string | undefined): number | null {
@@ -129,48 +166,4 @@ function encodeState({ state }: StoredLoglet): string {
 
 function encodePosition(position: bigint | undefined): string {
   return position === undefined ? 'null' : `"${position}"`;
-}
-
-const utf8 = new TextDecoder();
-
-/** Returns `undefined` unless the descriptor is the canonical JSON of this loglet. */
-function splitLoglet(loglet: StoredLoglet): SplitLoglet | undefined {
-  const members = splitMembers(utf8.decode(loglet.descriptor), DESCRIPTOR_KEYS);
-  const isComplete = DESCRIPTOR_KEYS.every((key) => members[key] !== '' || key === 'restored');
-  return isComplete && members.logletId === `"${loglet.logletId}"` ? { loglet, members } : undefined;
-}
-
-/**
- * Splits the canonical JSON of an object into the texts of its members, which is several times as fast as parsing it. An
- * absent member yields an empty text. The search for a key cannot stop inside a value, because quotes in strings are
- * escaped, and no value of a descriptor or lineage entry contains the key of the member that follows it.
- */
-function splitMembers<Key extends string>(text: string, keys: readonly Key[]): Members<Key> {
-  const members = {} as Record<Key, string>;
-  let previous: Key | undefined;
-  let from = 0;
-  for (const key of keys) {
-    members[key] = '';
-    const at = text.indexOf(`"${key}":`, from);
-    if (at < 0) continue;
-    if (previous !== undefined) members[previous] = text.slice(from, at - ','.length);
-    previous = key;
-    from = at + key.length + '"":'.length;
-  }
-  if (previous !== undefined) members[previous] = text.slice(from, -'}'.length);
-  return members;
-}
-
-const NEXT_ENTRY = `,{"${LINEAGE_KEYS[0]}":`;
-
-function splitLineage(text: string): string[] {
-  const entries: string[] = [];
-  const end = text.length - ']'.length;
-  for (let from = '['.length; from < end; ) {
-    const next = text.indexOf(NEXT_ENTRY, from);
-    const to = next < 0 ? end : next;
-    entries.push(text.slice(from, to));
-    from = to + ','.length;
-  }
-  return entries;
 }

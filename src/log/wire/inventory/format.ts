@@ -73,10 +73,14 @@ const part = z.number().int().min(0);
 
 /** `[logletId, index, start, durability, nodeset]`. The values are validated when a descriptor first needs the entry. */
 const lineageRowSchema = z.tuple([z.string(), z.number(), z.string(), part, part]);
+export const lineageValuesSchema = z.tuple([logletIdSchema, descriptorSchema.shape.index, positionSchema]);
 export type LineageRow = z.infer<typeof lineageRowSchema>;
 
+/** The members that most copies lack. */
+export const otherMembersSchema = logletStateSchema.pick({ later: true, corrupt: true, stripe: true });
+
 /** `[digest, firstHeld, localTail, knownCommitted, sealed, tailAtSeal, activatedAt, close, other members]` */
-const stateRowSchema = z.tuple([
+export const stateRowSchema = z.tuple([
   digestSchema,
   positionSchema,
   positionSchema,
@@ -86,7 +90,7 @@ const stateRowSchema = z.tuple([
   versionSchema.nullable(),
   // `[end, successor's logletId, successor's chainVersion, lossAccepted]`
   z.tuple([positionSchema, logletIdSchema, versionSchema, z.boolean()]).nullable(),
-  logletStateSchema.pick({ later: true, corrupt: true, stripe: true }).nullable(),
+  otherMembersSchema.nullable(),
 ]);
 
 /**
@@ -107,12 +111,13 @@ export const descriptorRowSchema = z.tuple([
 /**
  * `[state, successor's nodeset, checkedTo, logId, new lineage entries, reused lineage entries, descriptor]`. The
  * lineage consists of the new entries, followed by the given number of entries from the start of the previous lineage
- * of that log. The descriptor is validated only if the client does not have it yet.
+ * of that log. The state (`stateRowSchema`), `checkedTo` and the descriptor are validated only if the client does not
+ * already have the same values from another server.
  */
 const rowSchema = z.tuple([
-  stateRowSchema,
+  z.array(z.unknown()),
   part.nullable(),
-  positionSchema.nullable(),
+  z.string().nullable(),
   part,
   z.array(lineageRowSchema).max(LIMITS.lineageLength),
   z.number().int().min(0).max(LIMITS.lineageLength),

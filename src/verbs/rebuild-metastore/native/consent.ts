@@ -1,7 +1,7 @@
 import { canHostSuccessor } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
 import { compareMoments } from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
+import type { LogId, ServerId } from '../../../core/ids.ts';
 import { listed } from '../../../core/logNames.ts';
 import { storesNamed, storesRetired } from '../../../core/membership.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
@@ -104,10 +104,10 @@ export function describeServer({ serverId, answer }: ObservedServer): RebuildPla
 
 /** Describes each segment for the plan, with its evidence as text. */
 export function describeSegments(segments: readonly SegmentVerdict[]): LogPlan['segments'] {
-  // Most segments of a log have identical evidence lines, so each distinct string is stored only once.
-  const known = new Map<string, string>();
-  const once = (text: string) => known.get(text) ?? known.set(text, text).get(text) ?? text;
-  return segments.map(({ missing, ...segment }) => ({
+  // Most segments of a log have the same responders and evidence lines, so each distinct value is stored only once.
+  const lines = new Map<string, string>();
+  const responders = new Map<string, readonly ServerId[]>();
+  return segments.map((segment) => ({
     index: segment.index,
     logletId: segment.logletId,
     start: segment.start,
@@ -116,29 +116,45 @@ export function describeSegments(segments: readonly SegmentVerdict[]): LogPlan['
     ...(segment.durability && { durability: segment.durability }),
     underReplicated: segment.underReplicated,
     nodeset: segment.nodeset,
-    responders: segment.responders,
-    evidence: evidenceLines(segment.evidence).map(once),
-    missing: missing.map(({ from, to }) => ({ from, to })),
-    wouldReturn: missing[0]?.wouldReturn ?? [],
+    responders: intern(responders, segment.responders.join(), segment.responders),
+    evidence: evidenceLines(segment.evidence).map((line) => intern(lines, line, line)),
+    missing: segment.missing.length === 0 ? NONE : segment.missing.map(({ from, to }) => ({ from, to })),
+    wouldReturn: segment.missing[0]?.wouldReturn ?? NONE,
   }));
 }
 
+const NONE: readonly never[] = [];
+
+function intern<T>(known: Map<string, T>, key: string, value: T): T {
+  const before = known.get(key);
+  if (before === undefined) known.set(key, value);
+  return before ?? value;
+}
+
+const EVIDENCE_WORDS: Readonly<Record<InstallEvidence['kind'], string>> = {
+  activated: 'activated on',
+  entries: 'entries on',
+  closed: 'close record on',
+  'named by a close record': 'named by the close record on',
+  listed: 'listed in',
+  'extended by': 'extended by',
+};
+
 /** Returns one line for each kind of evidence, such as `activated on s1, s2`. */
 function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
-  const words: Record<InstallEvidence['kind'], string> = {
-    activated: 'activated on',
-    entries: 'entries on',
-    closed: 'close record on',
-    'named by a close record': 'named by the close record on',
-    listed: 'listed in',
-    'extended by': 'extended by',
-  };
-  const kinds = [...new Set(evidence.map((one) => one.kind))];
-  return kinds.map((kind) => {
-    const by = [...new Set(evidence.filter((one) => one.kind === kind).map((one) => one.by))].sort();
+  const groups: { readonly kind: InstallEvidence['kind']; readonly sources: string[] }[] = [];
+  for (const { kind, by } of evidence) {
+    const sources = groups.find((group) => group.kind === kind)?.sources;
+    if (sources === undefined) groups.push({ kind, sources: [by] });
+    else if (!sources.includes(by)) sources.push(by);
+  }
+  return groups.map(({ kind, sources }) => {
     // Up to eight descendants name a segment. The first is enough.
-    const isLong = kind === 'extended by' && by.length > 2;
-    return `${words[kind]} ${isLong ? `${by[0]} and ${by.length - 1} later ones` : by.join(', ')}`;
+    if (kind === 'extended by' && sources.length > 2) {
+      const first = sources.reduce((a, b) => (a < b ? a : b));
+      return `${EVIDENCE_WORDS[kind]} ${first} and ${sources.length - 1} later ones`;
+    }
+    return `${EVIDENCE_WORDS[kind]} ${sources.sort().join(', ')}`;
   });
 }
 
@@ -248,13 +264,16 @@ export function trustedTrim({ logId, segments, trim }: Reconstruction): string[]
  * for it.
  */
 function unread({ servers }: Observation): string[] {
-  const copies = servers.flatMap(({ answer }) =>
-    answer.kind === 'answered' ? answer.loglets.filter((one) => one.localTail > one.firstHeld) : [],
-  );
-  const left = copies.filter((copy) => copy.checkedTo === undefined).length;
+  let [copies, left] = [0, 0];
+  for (const { answer } of servers)
+    for (const { localTail, firstHeld, checkedTo } of answer.kind === 'answered' ? answer.loglets : []) {
+      if (localTail <= firstHeld) continue;
+      copies += 1;
+      if (checkedTo === undefined) left += 1;
+    }
   return listOf(
     left > 0 &&
-      `Stored entries are intact unless a server has reported damage: ${left} of ${copies.length} copies were not read for this plan. Use \`--check-entries\` to read them.`,
+      `Stored entries are intact unless a server has reported damage: ${left} of ${copies} copies were not read for this plan. Use \`--check-entries\` to read them.`,
   );
 }
 
