@@ -2,7 +2,8 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Chain, lastSegment } from '../src/core/chain.ts';
 import { encodeRegister } from '../src/core/codec/chain.ts';
-import { logId } from '../src/core/ids.ts';
+import { logId, recoveryId } from '../src/core/ids.ts';
+import { systemRandom } from '../src/system/machine.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
 import { etcdMissing } from './harness/etcdPeer.ts';
@@ -46,7 +47,7 @@ async function onEtcd(setting: Setting): Promise<Line[]> {
       goal: { says: `≤ ${ETCD_LIMIT_KB} kB`, met: long.registerKb <= ETCD_LIMIT_KB },
     },
     { what: `${what}: reconfigure`, ours: await statisticsOf([long.reconfigure], 'ms'), goal: succeeds },
-    { what: `${what}: plan after a fence`, ours: await statisticsOf([long.plan], 'ms') },
+    { what: `${what}: plan after a fence`, ours: await statisticsOf([long.plan], 'ms'), goal: succeeds },
     {
       what: `${what}: rebuild, one server dead`,
       ours: await statisticsOf([long.rebuild], 'ms'),
@@ -63,31 +64,36 @@ async function recover(setting: Setting, segments: number) {
   setting.say(`writing ${segments} segments`);
   const flags = ['--servers', '5', '--zones', '3', '--metastore', 'etcd'];
   const cluster = await BenchCluster.up(setting, `of-${segments}`, ...flags);
-  await fillStores(cluster, { logs: 1, segmentsPerLog: segments, prefix: 'long-' });
+  const { metaStore, logServers } = cluster.connection.cluster;
+  for (const chain of await fillStores(cluster, { logs: 1, segmentsPerLog: segments, prefix: 'long-' }))
+    await metaStore.compareAndSet(LONG, undefined, chain);
   const run = async (...args: string[]): Promise<number> => {
-    setting.say(args.join(' '));
     const options = { stdoutFile: join(setting.dir, 'result.json'), mayFail: true };
     // The sandbox's short timeout can expire on a busy machine. A longer timeout does not affect the result, because
     // the dead server refuses connections immediately.
     const common = ['--json', '--config', cluster.config, '--request-timeout', '30000'];
-    const { ms, code, stderr } = await vlogDr([...args, ...common], options);
+    const { ms, residentMb, code, stderr } = await vlogDr([...args, ...common], options);
+    setting.say(`${args.join(' ')}: ${Math.round(ms)} ms, ${Math.round(residentMb)} MB`);
     if (code === 0) return ms;
     const output = `${stderr.slice(-2_000)}${(await readFile(options.stdoutFile, 'utf8')).slice(-2_000)}`;
     throw new Error(`${args.join(' ')} ended with ${code}: ${output}`);
   };
   const register = async (length: number): Promise<Chain> => {
-    const chain = await cluster.connection.cluster.metaStore.get(LONG);
+    const chain = await metaStore.get(LONG);
     if (chain?.segments.length === length) return chain;
     throw new Error(`the register has ${chain?.segments.length} segments instead of ${length}`);
   };
-  await run('rebuild-metastore', '--from-loglets', '--reconfigure', '--apply', '--yes');
   const reconfigure = await run('reconfigure', LONG, '--apply', '--yes');
-  const [member] = lastSegment(await register(segments + 2)).nodeset;
+  const [member] = lastSegment(await register(segments + 1)).nodeset;
+  // An interrupted recovery leaves this fence. The plan must then rule out a hidden successor of every segment.
+  const fence = { number: 2, recoveryId: recoveryId(systemRandom().ulid()) };
+  for (const [id, server] of logServers)
+    if (!(await server.adopt(fence)).ok) throw new Error(`${id} refused the fence`);
   await cluster.sandbox('kill', member?.serverId ?? '');
   await cluster.sandbox('lose-metastore');
   const plan = await run('rebuild-metastore', '--from-loglets');
   const rebuild = await run('rebuild-metastore', '--from-loglets', '--apply', '--yes');
-  const registerKb = encodeRegister(LONG, await register(segments + 3)).length / 1_000;
+  const registerKb = encodeRegister(LONG, await register(segments + 2)).length / 1_000;
   await cluster.sandbox('down', '--delete');
   return { reconfigure, plan, rebuild, registerKb };
 }

@@ -2,7 +2,6 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Chain } from '../src/core/chain.ts';
 import { encodeRegister } from '../src/core/codec/chain.ts';
-import { INVENTORY_TYPE } from '../src/log/wire/frames.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { EtcdClient, etcdMissing, startEtcd } from './harness/etcdPeer.ts';
@@ -44,6 +43,7 @@ async function measure(
   setting.say(`writing ${segments} segments`);
   const cluster = await BenchCluster.up(setting, `of-${segments}`, '--servers', '5', '--zones', '3');
   const fill = { logs: segments / SEGMENTS_PER_LOG, segmentsPerLog: SEGMENTS_PER_LOG, prefix: 'log-' };
+  const began = performance.now();
   const chains = await fillStores(cluster, fill);
   const resident: number[] = [];
   const works = [
@@ -51,8 +51,10 @@ async function measure(
     downloading(cluster),
     ...(hasEtcd ? [await restoring(setting, chains)] : []),
   ];
-  setting.say(`planning ${segments} segments`);
-  const found = await interleaved(works, { rounds: setting.quick ? 1 : segments > 50_000 ? 3 : 5 });
+  setting.say(
+    `planning ${segments} segments; the setup took ${Math.round((performance.now() - began) / 1_000)} s`,
+  );
+  const found = await interleaved(works, { rounds: setting.quick ? 1 : segments > 50_000 ? 2 : 3 });
   await cluster.sandbox('down', '--delete');
   return { lines: await linesOf(segments, found, resident), median: found.get('plan')?.median ?? 0 };
 }
@@ -115,14 +117,16 @@ function planning({ dir }: Setting, cluster: BenchCluster, resident: number[]): 
 
 /**
  * Measures the lower bound for planning: a program fetches the same inventories from all servers concurrently and
- * discards them.
+ * discards them. This is the time that the servers need, which share the machine with the plan.
  */
 function downloading(cluster: BenchCluster): Work {
   const program = join(import.meta.dirname, 'harness', 'download.js');
+  // A plan lets each server verify its entries for ten seconds by default.
+  const request = JSON.stringify({ checkMs: 10_000 });
   const urls = cluster.logServers.map(({ url }) => `${url}/v1/inventory`);
   return {
     name: 'downloads',
-    run: async () => (await runProgram(process.execPath, [program, INVENTORY_TYPE, ...urls])).ms,
+    run: async () => (await runProgram(process.execPath, [program, request, ...urls])).ms,
   };
 }
 

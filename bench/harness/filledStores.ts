@@ -1,15 +1,16 @@
-import { sha256 } from '../../src/core/canonical.ts';
+import { digestsOnce, sha256 } from '../../src/core/canonical.ts';
 import { type Chain, extendChain } from '../../src/core/chain.ts';
 import { crc32c } from '../../src/core/codec/common.ts';
 import {
   type Descriptor,
-  descriptorDigest,
+  type LineageEntry,
   successorDescriptor,
   toSegment,
 } from '../../src/core/descriptor.ts';
 import type { NodesetMember } from '../../src/core/durability.ts';
 import { FIRST_GENERATION } from '../../src/core/generation.ts';
 import { incarnation, type LogId, logId, logletId, type ServerId, serverId } from '../../src/core/ids.ts';
+import { LIMITS } from '../../src/core/limits.ts';
 import { openStore, ownership } from '../../src/log/server/lmdb/open.ts';
 import type { LmdbLogStore } from '../../src/log/server/lmdb/store.ts';
 import type { LogletRecord, Write } from '../../src/log/server/store.ts';
@@ -27,9 +28,20 @@ const COMMIT_WRITES = 4_096;
 const NODESET = 3;
 /**
  * A descriptor holds the digest of the chain that it extends. Computing the full digest for every version of a long
- * chain would take quadratic time. No benchmark reads the digest, so it covers only this many segments.
+ * chain would take quadratic time. No benchmark reads the digest, so it covers only this many of the last segments.
  */
-const DIGESTED_SEGMENTS = 128;
+const DIGESTED_SEGMENTS = 1;
+
+/**
+ * Computes a descriptor's digest, and caches the canonical JSON of the descriptor and of the objects that it shares with
+ * others. Serializing them again for every copy would take most of the time.
+ */
+const digestAndCache = digestsOnce<Descriptor>((descriptor) => [
+  ...descriptor.nodeset,
+  ...descriptor.stores,
+  ...descriptor.lineage.slice(0, 1),
+  descriptor,
+]).of;
 
 /**
  * Builds logs by writing directly to a cluster's stores, and returns their chains. This is faster than running real
@@ -70,6 +82,7 @@ class FilledLog {
   readonly #cluster: BenchCluster;
   readonly #logId: LogId;
   readonly #members: readonly NodesetMember[];
+  readonly #stores: Descriptor['stores'];
   readonly #random = systemRandom();
   readonly #descriptors: Descriptor[] = [];
   #chain: Chain | undefined;
@@ -78,6 +91,7 @@ class FilledLog {
     this.#cluster = cluster;
     this.#logId = log;
     this.#members = members;
+    this.#stores = members.map(({ serverId: id, storeId }) => ({ serverId: id, storeId }));
   }
 
   chain(): Chain {
@@ -109,12 +123,16 @@ class FilledLog {
         serverId: nodeset[0]?.serverId ?? serverId('none'),
         incarnation: incarnation(this.#random.uuid()),
       },
-      stores: this.#members.map(({ serverId: id, storeId }) => ({ serverId: id, storeId })),
+      stores: this.#stores,
       createdAt: 0,
     };
     const chain = this.#chain && { ...this.#chain, segments: this.#chain.segments.slice(-DIGESTED_SEGMENTS) };
-    const descriptor =
+    const made =
       chain === undefined ? this.#first(chosen) : successorDescriptor(chain, BigInt(index), chosen);
+    const earlier: readonly LineageEntry[] = this.#descriptors.at(-1)?.lineage ?? [];
+    const lineage = [...made.lineage, ...earlier].slice(0, LIMITS.lineageLength);
+    const descriptor = Object.assign(made, { lineage });
+    digestAndCache(descriptor);
     this.#descriptors.push(descriptor);
     const segment = toSegment(descriptor);
     this.#chain = chain === undefined ? chainOf(descriptor) : extendChain(chain, segment, descriptor);
@@ -189,7 +207,7 @@ class Filling {
     const open: LogletRecord = {
       logletId: id,
       logId: log,
-      descriptorDigest: descriptorDigest(descriptor),
+      descriptorDigest: digestAndCache(descriptor),
       copy,
       start,
       firstHeld: start,
@@ -201,7 +219,7 @@ class Filling {
     const ended: Partial<LogletRecord> = successor === undefined ? {} : closedBy(successor, end);
     this.#writes.push(
       { write: 'descriptor', descriptor },
-      { write: 'loglet', record: { ...open, ...ended } },
+      { write: 'loglet', record: Object.assign(open, ended) },
       { write: 'entry', copy, entry: { position: start, payload, crc: crc32c(payload) } },
     );
   }
