@@ -3,6 +3,10 @@ import { type Chain, chainDigest, trimChain } from '../../../src/core/chain.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
 import { verifyBackups } from '../../../src/engines/native/verifyBackups.ts';
 import type { Repository } from '../../../src/repository/Repository.ts';
+import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
+import { EncryptedRepository } from '../../../src/repository/signed/EncryptedRepository.ts';
+import { PrivateKey } from '../../../src/repository/signed/key.ts';
+import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
 import { documentKey, partsPrefix } from '../../../src/repository/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { withMethods } from '../../../src/system/ports.ts';
@@ -103,6 +107,50 @@ describe.each(['missing', 'damaged'])('if an object is %s', (how) => {
     const recovery = { number: 2, recoveryId: recoveryId('01J00000000000000000000002') };
     expect((await backups.snapshots.fence(LOG, recovery)).newest).toHaveProperty('problem');
     await expect(backups.write(longer(next))).rejects.toMatchObject({ code: 'E_FENCED' });
+  });
+});
+
+const { key: own } = PrivateKey.generate();
+const identity = await newIdentity();
+
+describe.each(['signed', 'signed and encrypted'])('in a %s repository', (kind) => {
+  const keys = ageKeys([identity.recipient], [identity]);
+  const open = (stored: Repository, key = own) =>
+    new SignedRepository(kind === 'signed' ? stored : new EncryptedRepository(stored, keys), {
+      trusted: [key],
+      own: key,
+    });
+  const storedParts = (stored: Repository) => collect(stored.list(partsPrefix(CLUSTER, LOG)));
+
+  test('versions share their parts, and pruning deletes the unused ones', async () => {
+    const stored = new MemoryRepository();
+    const chain = await setUp(open(stored)).write(longChain(256), 3);
+    expect(await storedParts(stored)).toHaveLength(8);
+    const backups = setUp(open(stored));
+    await backups.prune(1);
+    expect(await backups.readDigest(chain)).toBe(chainDigest(chain));
+    expect(await backups.problems()).toEqual([]);
+    const contents = await Promise.all((await storedParts(stored)).map((name) => stored.get(name)));
+    const isReadable = kind === 'signed';
+    expect(contents.map((bytes) => Buffer.from(bytes ?? []).includes('"packed"'))).toEqual([
+      isReadable,
+      isReadable,
+    ]);
+  });
+
+  test('an altered copy of a part is reported, and parts that another key signed are not used', async () => {
+    const stored = new MemoryRepository();
+    const chain = await setUp(open(stored)).write(START);
+    const [key = '', otherCopy = ''] = await setUp(open(stored)).parts();
+    const part = (await open(stored).get(key)) ?? GARBAGE;
+    const [name = '', otherName = ''] = await storedParts(stored);
+    await stored.put(name, Buffer.concat([(await stored.get(name)) ?? GARBAGE, GARBAGE]));
+    expect(await setUp(open(stored)).readDigest(chain)).toBe(chainDigest(chain));
+    expect(await setUp(open(stored)).problems()).toMatchObject([{ kind: 'damaged', id: key }]);
+
+    await stored.delete(otherName);
+    await open(stored, PrivateKey.generate().key).putIfAbsent(otherCopy, part);
+    await expect(setUp(open(stored)).snapshots.read(chain)).rejects.toMatchObject({ code: 'E_BAD_SNAPSHOT' });
   });
 });
 

@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
 import { canonicalJson } from '../../../../src/core/canonical.ts';
 import type { Chain } from '../../../../src/core/chain.ts';
+import { encodeRegister } from '../../../../src/core/codec/chain.ts';
 import { crc32c } from '../../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { serverId } from '../../../../src/core/ids.ts';
+import { findRoomProblem, type RegisterLimit } from '../../../../src/core/registerSize.ts';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { verifyData } from '../../../../src/engines/native/verifyBackups.ts';
@@ -12,6 +14,7 @@ import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { objectKey } from '../../../../src/repository/data/format.ts';
 import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
 import type { Repository } from '../../../../src/repository/Repository.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { applyRestore } from '../../../../src/verbs/restore/log/apply.ts';
 import { observeAndPlan } from '../../../../src/verbs/restore/log/observe.ts';
@@ -84,6 +87,31 @@ const objectAt = async ({ world }: Scene, from: number) => {
   if (key === undefined) throw new Error(`no object at ${from}`);
   return key;
 };
+
+test('refuses to plan a restore whose archives would fill the register', async () => {
+  const scene = await twoSegments();
+  await backupData(scene.deps, [LOG]);
+  kill(scene, 's1', 's2', 's3');
+  const { cluster } = scene.deps;
+  const chain = (await cluster.metaStore.get(LOG)) as Chain;
+  const limitFor = (share: number): RegisterLimit => ({
+    of: 'etcd',
+    bytes: Math.round(encodeRegister(LOG, chain, 0).length / share),
+  });
+  const planWithin = (registerLimit: RegisterLimit) => {
+    const description = { ...cluster.metaStore.description, registerLimit };
+    const metaStore = withMethods(cluster.metaStore, { description });
+    return observeAndPlan({ ...scene.deps, cluster: { ...cluster, metaStore } }, LOG, none);
+  };
+  // A register this small is full at three quarters of its limit, so only the archive takes it beyond that.
+  expect(findRoomProblem(chain, limitFor(0.74))).toBeUndefined();
+  await expect(planWithin(limitFor(0.74))).rejects.toMatchObject({
+    code: 'E_CHAIN_TOO_LARGE',
+    message: expect.stringContaining('Nothing was changed.'),
+  });
+  expect(await cluster.metaStore.get(LOG)).toEqual(chain);
+  expect(await planWithin(limitFor(0.5))).toMatchObject({ decision: 'apply' });
+});
 
 test('reads a whole segment from the repository after all its servers are lost', async () => {
   const scene = await twoSegments();
