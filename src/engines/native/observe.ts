@@ -1,13 +1,19 @@
-import { type Chain } from '../../core/chain.ts';
+import type { Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { type Descriptor } from '../../core/descriptor.ts';
-import { type Location } from '../../core/durability.ts';
+import type { Descriptor } from '../../core/descriptor.ts';
+import type { Location } from '../../core/durability.ts';
 import { attempt, DrError, ignorePortError, isPortError, UnknownVersion } from '../../core/errors.ts';
-import { type ChainEvidence, type Observation, type ObservedServer, type RejectedEvidence, type ServerAnswer } from '../../core/evidence.ts';
-import { type LogId, type ServerId } from '../../core/ids.ts';
-import { type InventoryItem } from '../../log/LogServer.ts';
-import { type MetaStore } from '../../log/MetaStore.ts';
+import type {
+  ChainEvidence,
+  Observation,
+  ObservedServer,
+  RejectedEvidence,
+  ServerAnswer,
+} from '../../core/evidence.ts';
+import type { LogId, ServerId } from '../../core/ids.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
+import type { InventoryItem } from '../../log/LogServer.ts';
+import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
