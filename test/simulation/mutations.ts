@@ -344,7 +344,7 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['calm'],
     edits: [
       {
-        code: 'for (const copy of sound.copies) addLineage(draft, copy.state.descriptor);',
+        code: 'if (state.descriptor !== previous || disagreements.length > 0) addLineage(draft, state.descriptor);',
         instead: '',
       },
     ],
