@@ -162,10 +162,11 @@ class ConnectedLog implements api.Log {
     });
   }
 
-  async reconfigure({ servers, exclude }: api.ReconfigureOptions = {}): Promise<void> {
+  async reconfigure({ kind, servers, exclude }: api.ReconfigureOptions = {}): Promise<void> {
     await this.#calls.run(async () => {
       await currentRegister(this.#cluster, this.name);
       await this.#log.reconfigure({
+        ...(kind && { kind }),
         ...(servers && { servers: servers.map(serverId) }),
         ...(exclude && { exclude: exclude.map(serverId) }),
       });

@@ -43,20 +43,24 @@ export function logServerRules(rules: readonly SuccessorRule[]): readonly Succes
   return own.length > 0 ? own : rules.slice(0, 1);
 }
 
+interface Store {
+  readonly serverId: ServerId;
+  readonly location: Location;
+  readonly kind?: 'zookeeper';
+}
+
 /**
  * Whether an ordinary reconfiguration could continue the log on these stores. It never moves a log to an ensemble, so
  * an ensemble counts only if the log is already on it. Proofs use `canHostSuccessor`, which counts every possibility.
  */
-export function canContinue(
-  chain: Pick<Chain, 'segments' | 'nextRules'>,
-  stores: readonly {
-    readonly serverId: ServerId;
-    readonly location: Location;
-    readonly kind?: 'zookeeper';
-  }[],
-): boolean {
+export function canContinue(chain: Pick<Chain, 'segments' | 'nextRules'>, stores: readonly Store[]): boolean {
   const logServers = stores.filter(({ kind }) => kind === undefined);
   if (canHostSuccessor(chain.nextRules, logServers)) return true;
-  const allowed = new Set(chain.nextRules.map(ensembleOf));
-  return chain.segments.at(-1)?.kind === 'zookeeper' && stores.some(({ serverId }) => allowed.has(serverId));
+  return chain.segments.at(-1)?.kind === 'zookeeper' && allowsEnsemble(chain.nextRules, stores);
+}
+
+/** Whether the rules allow a successor on an ensemble that is among these stores. */
+export function allowsEnsemble(rules: readonly SuccessorRule[], stores: readonly Store[]): boolean {
+  const allowed = new Set(rules.map(ensembleOf));
+  return stores.some(({ serverId, kind }) => kind === 'zookeeper' && allowed.has(serverId));
 }

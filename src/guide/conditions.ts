@@ -135,6 +135,14 @@ const CHECKS: {
       'No reachable node has the registers in memory.',
     ),
 
+  zookeeper: (wanted, { assessment: { logServers } }) =>
+    asWanted(
+      wanted,
+      logServers.some(({ kind, state }) => kind === 'zookeeper' && state === 'ok'),
+      'A ZooKeeper ensemble is in service.',
+      'No ZooKeeper ensemble is in service.',
+    ),
+
   healthy: (wanted, { assessment: { verdict, findings } }) => {
     const wrong = new Set(findings.filter(({ severity }) => severity !== 'info').map(({ code }) => code));
     return asWanted(
@@ -162,6 +170,14 @@ const CHECKS: {
         return unless(there.length === 0, `The last loglet of log ${logId} is on ${there.join(', ')}.`);
       });
   },
+
+  appendsTo: ({ kind, logs }, { assessment, answers }) =>
+    filledAll(logs, answers).flatMap((id) => {
+      const log = assessment.logs.find(({ logId }) => logId === id);
+      if (log?.writable !== true) return `Log ${id} takes no appends.`;
+      const actual = log.segments.at(-1)?.kind ?? 'native';
+      return unless(actual === kind, `The last loglet of log ${id} is of kind ${actual}.`);
+    }),
 
   answer: (wanted, { answers }) =>
     Object.entries(wanted).flatMap(([step, values]) =>

@@ -52,6 +52,8 @@ const atomsSchema = z.strictObject({
   entriesBackedUp: z.boolean().optional(),
   /** Whether some node of a Restate cluster still has the registers in memory. */
   remembered: z.boolean().optional(),
+  /** Whether an ensemble for ZooKeeper loglets is in service. */
+  zookeeper: z.boolean().optional(),
   /** Whether the cluster needs no attention. */
   healthy: z.boolean().optional(),
   /** Every server that is named is in one of these states. */
@@ -62,6 +64,10 @@ const atomsSchema = z.strictObject({
       servers: oneOrMore(z.string().min(1)),
       logs: oneOrMore(z.string().min(1)).optional(),
     })
+    .optional(),
+  /** Each of these logs accepts appends in a loglet of this kind. */
+  appendsTo: z
+    .strictObject({ kind: z.enum(['native', 'striped', 'zookeeper']), logs: oneOrMore(z.string().min(1)) })
     .optional(),
   /** An earlier answer was one of these. */
   answer: z.record(slug, oneOrMore(z.string())).optional(),

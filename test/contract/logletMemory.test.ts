@@ -4,6 +4,7 @@ import type { SuccessorRequest } from '../../src/log/client/reconfigure/provisio
 import { openLoglet } from '../../src/log/loglets/kinds.ts';
 import { LogArchive } from '../../src/repository/data/LogArchive.ts';
 import { LOG, payloads, TestCluster } from '../support/cluster.ts';
+import { startWithEnsemble } from '../support/ensemble.ts';
 import { operationsOn } from '../support/recovery.ts';
 import { restoreLog } from '../support/repairs.ts';
 import { type LogletWorld, logletContract } from './loglet.ts';
@@ -30,6 +31,14 @@ logletContract('four stripes on shared servers', () => worldOf({ kind: 'striped'
 logletContract('three stripes on separate nodesets', () =>
   worldOf({ kind: 'striped', stripes: 3, separateNodesets: true }),
 );
+
+logletContract('ZooKeeper', async () => {
+  const { cluster, ops, client } = await startWithEnsemble();
+  await client().append(payloads('before'));
+  const { chain } = await client().reconfigure({ kind: 'zookeeper' });
+  const loglet = openLoglet(lastSegment(chain), ops.logServers);
+  return { loglet, logId: LOG, generation: chain.generation, sleep: (ms) => cluster.clock.sleep(ms) };
+});
 
 logletContract('archive', async () => {
   const world = await worldOf({ kind: 'native' });

@@ -58,6 +58,8 @@ export interface EnsembleConfig extends Omit<CredentialFiles, 'tokenFile'> {
   readonly id: ServerId;
   /** It always has a path. */
   readonly url: string;
+  readonly username?: string;
+  readonly passwordFile?: string;
 }
 
 export type MetaStoreConfig =

@@ -119,8 +119,12 @@ function resolveEnsemble(
 ): Pick<Config, 'zookeeper'> {
   if (zookeeper === undefined) return {};
   const url = bare(zookeeper.url).replace(/^\w+:\/\/[^/]+$/, `$&/vlog-dr/${cluster.id}`);
-  const files = pathsIn(zookeeper, ['caFile', 'certFile', 'keyFile'], context.resolveFromFile);
-  return { zookeeper: { id: serverId(zookeeper.id ?? 'zk'), url, ...files } };
+  const files = pathsIn(
+    zookeeper,
+    ['caFile', 'certFile', 'keyFile', 'passwordFile'],
+    context.resolveFromFile,
+  );
+  return { zookeeper: { ...zookeeper, id: serverId(zookeeper.id ?? 'zk'), url, ...files } };
 }
 
 function bare(url: string): string {

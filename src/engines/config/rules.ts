@@ -150,7 +150,7 @@ function repeated(config: Config, member: 'id' | 'url'): ConfigProblem[] {
 
 function ensembleProblems({ zookeeper, logServers }: Config): ConfigProblem[] {
   if (zookeeper === undefined) return [];
-  const { id, url, certFile, keyFile } = zookeeper;
+  const { id, url } = zookeeper;
   const problems: ConfigProblem[] = [];
   // The URL is not repeated, because an invalid one may contain a password.
   const flaw = findZooKeeperUrlProblem(url);
@@ -162,12 +162,16 @@ function ensembleProblems({ zookeeper, logServers }: Config): ConfigProblem[] {
     });
   if (logServers.some((server) => server.id === id))
     problems.push(...problem('zookeeper.id', 'an id that no LogServer has', id));
-  if ((certFile === undefined) !== (keyFile === undefined))
-    problems.push({
-      path: 'zookeeper',
-      expected: 'both certFile and keyFile, or neither',
-      received: 'one of them',
-    });
+  for (const [one, other] of [
+    ['certFile', 'keyFile'],
+    ['username', 'passwordFile'],
+  ] as const)
+    if ((zookeeper[one] === undefined) !== (zookeeper[other] === undefined))
+      problems.push({
+        path: 'zookeeper',
+        expected: `both ${one} and ${other}, or neither`,
+        received: 'one of them',
+      });
   return problems;
 }
 

@@ -236,6 +236,8 @@ const ensembleSchema = z.strictObject({
   caFile: path.exactOptional().describe('The CA certificates with which to verify the members.'),
   certFile: path.exactOptional().describe('The client certificate.'),
   keyFile: path.exactOptional().describe('The private key of the client certificate.'),
+  username: z.string().min(1).exactOptional().describe('The user for digest authentication.'),
+  passwordFile: path.exactOptional().describe('The file with the password of that user.'),
 });
 
 export const clusterConfigSchema = z.strictObject({

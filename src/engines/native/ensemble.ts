@@ -6,18 +6,22 @@ import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
 import { ZooKeeperStore } from '../../log/zookeeper/store/ZooKeeperStore.ts';
 import type { Clock, Random } from '../../system/ports.ts';
 import type { Config, EnsembleConfig } from '../config/config.ts';
-import { credentialsIn } from '../credentials.ts';
+import { credentialsIn, readCredential } from '../credentials.ts';
 import type { Ensemble } from './cluster.ts';
 
 /** Opens the ensemble for ZooKeeper loglets. Nothing is contacted until the first call. */
 export function openEnsemble(
-  { id: serverId, url, ...files }: EnsembleConfig,
+  { id: serverId, url, username, passwordFile, ...files }: EnsembleConfig,
   { cluster, timeouts }: Pick<Config, 'cluster' | 'timeouts'>,
   { clock, random, version }: { readonly clock: Clock; readonly random: Random; readonly version: string },
 ): { readonly ensemble: Ensemble; readonly store: LogServer } {
   const timeoutMs = timeouts.requestMs;
   const certificates = credentialsIn(files);
-  const session = new ZooKeeperSession({ url, timeoutMs, tls: certificates });
+  const auth =
+    username === undefined || passwordFile === undefined
+      ? undefined
+      : { username, password: readCredential(passwordFile, 'password file') };
+  const session = new ZooKeeperSession({ url, timeoutMs, auth, tls: certificates });
   const store = new ZooKeeperStore({
     session,
     serverId,

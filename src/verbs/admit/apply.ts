@@ -67,9 +67,13 @@ export const admitKind: PlanKind<AdmitPlan> = {
     await applyAdmit({ cluster, plan, journal });
     const { server, storeId, generation } = plan;
     const held = generation === undefined ? '' : ` at generation ${describeGeneration(generation)}`;
+    const use =
+      cluster.ensemble?.serverId === server
+        ? 'a log uses it after you reconfigure that log with `--kind zookeeper`'
+        : 'future reconfigurations will use it, and `vlog-dr repair` copies data to it';
     return {
       results: { result: { server, storeId, generation } },
-      text: `${server} is now a member${held}. It holds no data yet: future reconfigurations will use it, and \`vlog-dr repair\` copies data to it.`,
+      text: `${server} is now a member${held}. It holds no data yet: ${use}.`,
       exit: EXIT.done,
     };
   },

@@ -79,9 +79,11 @@ function segmentsText({ segments, loss }: AssessedLog): string[] {
 function segmentText(segment: Segment, status: Status): string {
   const { index, start, end, state, nodeset, responders, laterCopies = [] } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
+  const allAnswer =
+    segment.kind === 'zookeeper' ? `${names(nodeset)} answers` : `all ${nodeset.length} answer`;
   const copies =
     silent.length === 0
-      ? `all ${nodeset.length} answer`
+      ? allAnswer
       : laterCopies.length > 0
         ? `copies on ${names([...responders, ...laterCopies].sort())}`
         : `without ${names(silent)}`;
@@ -117,6 +119,8 @@ function marginText({ segments, unsealableAfterLossOf }: AssessedLog): string[] 
     ...unsealableAfterLossOf.servers,
     ...unsealableAfterLossOf.zones.map((zone) => `zone ${zone}`),
   ];
+  if (last.kind === 'zookeeper')
+    return [`  The last segment becomes unsealable if ${names(last.nodeset)} loses its quorum.`];
   const margin = last.lossesUntilUnsealable;
   if (margin === null) return ['  No loss of servers can make the last segment unsealable.'];
   const causes = listOf(

@@ -46,6 +46,22 @@ test('defaults to all servers, durability all, a majority as the smallest nodese
   });
 });
 
+test('gives an ensemble a default id, and a path of its own unless the URL has one', () => {
+  expect(read(`${healthy}zookeeper: {url: 'zk://a,b:2182/'}`)).toMatchObject({
+    zookeeper: { id: 'zk', url: 'zk://a,b:2182/vlog-dr/0b5f3e0e-6d3e-4a8e-9f5c-2d3f0a1b2c3d' },
+    nodesetSize: 3,
+  });
+  expect(read(`${healthy}zookeeper: {id: spare, url: 'zks://a/logs', caFile: ca.pem}`)).toMatchObject({
+    zookeeper: { id: 'spare', url: 'zks://a/logs', caFile: '/etc/vlog/ca.pem' },
+  });
+});
+
+test('rejects an ensemble with the id of a LogServer, and does not repeat a URL that contains a password', () => {
+  const found = problems(`${healthy}zookeeper: {id: s1, url: 'zk://user:secret@a'}`);
+  expect(Object.keys(found)).toEqual(['zookeeper.url', 'zookeeper.id']);
+  expect(JSON.stringify(found)).not.toContain('secret');
+});
+
 test('resolves paths in the file relative to the file, and paths in flags relative to the working directory', () => {
   const text = `${healthy}stateDir: state\ntokenFile: token\n`;
   expect(read(text)).toMatchObject({

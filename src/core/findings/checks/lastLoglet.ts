@@ -1,7 +1,7 @@
 import { lastSegment } from '../../chain.ts';
 import { nextCommand } from '../../commandLine.ts';
 import { describeRule } from '../../durability.ts';
-import { canContinue, isOnEnsemble, logServerRules } from '../../ensemble.ts';
+import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../ensemble.ts';
 import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
@@ -17,8 +17,26 @@ const notTaking: Check = (state) =>
     const { logId, last } = log;
     if (last === undefined) return [];
     const found = inTheWay(logId, last, hasPlace(log, state));
-    return found === undefined ? [] : [{ ...found, logId, logletId: last.info.logletId }];
+    if (found === undefined) return [];
+    return [{ ...found, ...adviseEnsemble(log, state, found), logId, logletId: last.info.logletId }];
   });
+
+/** Proposes the ensemble if the log can be sealed, but too few LogServers are reachable to continue it. */
+function adviseEnsemble(
+  { logId, register, last }: LogState,
+  { servers }: ClusterState,
+  { message }: Finding,
+): Partial<Finding> {
+  if (register === undefined || last?.margin.sealable !== true) return {};
+  const usable = [...servers.values()].flatMap(({ server, state }) => (state === 'ok' ? server : []));
+  const ensembles = usable.filter(({ kind }) => kind === 'zookeeper');
+  if (canContinue(register, usable) || !allowsEnsemble(register.nextRules, ensembles)) return {};
+  return {
+    next: nextCommand('reconfigure', logId, '--kind', 'zookeeper'),
+    playbook: 'move-log',
+    message: `${message} Until enough LogServers are back, it can continue on the ZooKeeper ensemble.`,
+  };
+}
 
 function inTheWay(
   logId: LogId,
@@ -154,12 +172,13 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
 };
 
 /** Entries may have been acknowledged on the unreachable servers alone, so the end of the log is unknown. */
-const logletUnsealable: Check = ({ logs }) =>
+const logletUnsealable: Check = ({ logs, servers }) =>
   logs.flatMap(({ logId, last, register }) => {
     if (last === undefined || last.runningMargin.sealable) return [];
     // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is missing.
     const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
     if (inRegister?.loss !== undefined) return [];
+    if (inRegister?.kind === 'zookeeper') return [unsealableOnEnsemble(logId, last, servers)];
     return [
       {
         code: 'LOGLET_UNSEALABLE',
@@ -172,6 +191,28 @@ const logletUnsealable: Check = ({ logs }) =>
       },
     ];
   });
+
+/** An ensemble that has lost its quorum usually returns, so no recovery is proposed until it is known to be empty. */
+function unsealableOnEnsemble(
+  logId: LogId,
+  { info, missing }: LastLoglet,
+  servers: ClusterState['servers'],
+): Finding {
+  const finding = { code: 'LOGLET_UNSEALABLE', logId, logletId: info.logletId, serverIds: missing } as const;
+  const problem = `The last loglet of log ${logId} cannot be sealed, because the ZooKeeper ensemble ${listed(missing)}`;
+  const isEmpty = missing.every((id) => ['ok', 'stale', 'unadmitted'].includes(servers.get(id)?.state ?? ''));
+  return isEmpty
+    ? {
+        ...finding,
+        next: nextCommand('seal', logId),
+        message: `${problem} no longer holds it. If the configuration names the right ensemble and path, its entries are lost unless they were backed up (\`vlog-dr restore ${logId}\`).`,
+      }
+    : {
+        ...finding,
+        next: null,
+        message: `${problem} is unavailable, and only it knows where the log ends. The log continues when the ensemble is back. If its data is permanently lost, run \`vlog-dr restore ${logId}\` or \`vlog-dr seal ${logId}\`.`,
+      };
+}
 
 /** Lists the sets of servers whose return would make the loglet sealable, smallest first: `s1, s2+s3`. */
 function describeSets({ info, live }: LastLoglet): string[] {

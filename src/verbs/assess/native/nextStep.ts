@@ -1,6 +1,6 @@
 import { lastSegment } from '../../../core/chain.ts';
 import { commandOn, type NextCommand } from '../../../core/commandLine.ts';
-import { canContinue } from '../../../core/ensemble.ts';
+import { allowsEnsemble, canContinue } from '../../../core/ensemble.ts';
 import { commandFor, verbFor } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
@@ -168,7 +168,7 @@ function canRebuild(cluster: Cluster, { observation }: ClusterState, { command }
 function canReconfigure(
   _: Cluster,
   { logs, servers, generation, observation: { repository } }: ClusterState,
-  { finding }: Proposal,
+  { finding, command }: Proposal,
 ): boolean {
   const log = logs.find(({ logId }) => logId === finding.logId);
   const { register, last, rebuilt } = log ?? {};
@@ -185,5 +185,6 @@ function canReconfigure(
       : [],
   );
   const hasEnd = last.margin.sealable || lastSegment(register).loss !== undefined;
-  return hasEnd && canContinue(register, places);
+  const isMove = command.args.includes('--kind');
+  return hasEnd && (isMove ? allowsEnsemble(register.nextRules, places) : canContinue(register, places));
 }
