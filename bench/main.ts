@@ -12,6 +12,7 @@ import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
 import { markdownOf, tableOf } from './harness/print.ts';
 import { ROOT } from './harness/programs.ts';
+import { logletKinds } from './logletKinds.ts';
 import { longChain } from './longChain.ts';
 import { manyLogs } from './manyLogs.ts';
 import { read } from './read.ts';
@@ -46,6 +47,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   stripes,
   virtualisation,
   reconfigure,
+  logletKinds,
   restorePoint,
   rto,
   read,
