@@ -155,6 +155,8 @@ export interface PlacedLoglet {
   readonly nodeset: readonly NodesetMember[];
   readonly durability: Durability;
   readonly sequencer?: ServerId;
+  /** The servers that run the sequencers of a striped loglet. Appends need all of them. */
+  readonly stripes?: readonly ServerId[];
   readonly nextRules: readonly SuccessorRule[];
   /** All LogServers. */
   readonly universe: readonly PlacedServer[];
@@ -186,13 +188,14 @@ export function judgeLoglet(
   loglet: PlacedLoglet,
   lost: ReadonlySet<ServerId>,
 ): z.infer<typeof logletOutcomeSchema> {
-  const { nodeset, durability, sequencer, nextRules, universe } = loglet;
+  const { nodeset, durability, sequencer, stripes = [], nextRules, universe } = loglet;
   const system = quorumSystem(durability, nodeset);
   const left = new Set(system.members.filter((id) => !lost.has(id)));
   const sealable = isSealQuorum(system, left);
   const canHost = canHostSuccessor(nextRules, universe.filter(({ id }) => !lost.has(id)).map(member));
   const commits = containsCommitQuorum(system, left);
-  const isUntouched = commits && sequencer !== undefined && !lost.has(sequencer);
+  const isUntouched =
+    commits && sequencer !== undefined && ![sequencer, ...stripes].some((id) => lost.has(id));
   const moves = sealable && canHost ? 'go on after a reconfiguration' : 'stop';
   const couldHide = canHostSuccessor(nextRules, universe.filter(({ id }) => lost.has(id)).map(member));
   return {

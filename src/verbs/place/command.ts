@@ -244,7 +244,15 @@ interface Subject {
 function logletOf(chain: Chain, universe: readonly PlacedServer[]): PlacedLoglet {
   const { nodeset, durability, sequencer } = lastSegment(chain);
   const { nextRules } = chain;
-  return { nodeset, durability, nextRules, universe, ...(sequencer && { sequencer: sequencer.serverId }) };
+  const stripes = sequencer?.stripes?.map(({ serverId }) => serverId) ?? [];
+  return {
+    nodeset,
+    durability,
+    nextRules,
+    universe,
+    stripes,
+    ...(sequencer && { sequencer: sequencer.serverId }),
+  };
 }
 
 function newLoglet(policy: LogletPolicy, universe: readonly PlacedServer[]): PlacedLoglet | undefined {

@@ -108,6 +108,28 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
     await expectNothingLost(old);
   });
 
+  test('gets no striped loglet until its servers are upgraded, and old clients then fail without harm', async () => {
+    const { old, current } = await start();
+    const stripe = 'reconfigure 1 --stripes 2 --apply --yes';
+    const refused = await current.run(stripe, 4);
+    expect(refused.stdout + refused.stderr).toContain('s1 must be upgraded first');
+    for (const id of [...SERVERS, 'm1']) await restart(current, id);
+    await current.run(stripe);
+    await current.run('sandbox load --entries 20');
+
+    const { version } = (await current.json('assess', 0, 3)).logs[0];
+    const reading = await old.start('log read 1').ended;
+    expect(reading.code).not.toBe(0);
+    expect(reading.stderr).toMatch(/segments\.\d+\.kind/);
+    for (const line of [
+      'reconfigure 1',
+      'rebuild-metastore --from-loglets --accept-loss 1 --accept-unproven 1',
+    ])
+      expect((await old.start(`${line} --apply --yes`).ended).code).toBeGreaterThan(3);
+    expect((await current.json('assess', 0, 3)).logs[0].version).toBe(version);
+    await expectNothingLost(current);
+  });
+
   test('is recovered by the new tool while its servers are still old', async () => {
     const { old, current } = await start();
     await old.run('sandbox corrupt s1');

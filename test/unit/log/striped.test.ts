@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type Chain, lastSegment } from '../../../src/core/chain.ts';
 import { packSegments, unpackSegments } from '../../../src/core/codec/packedSegments.ts';
-import { serverId } from '../../../src/core/ids.ts';
+import { type ServerId, serverId } from '../../../src/core/ids.ts';
+import { judgeLoglet } from '../../../src/core/placement/tolerance.ts';
 import { backupData } from '../../../src/engines/native/backupData.ts';
 import { findHeld, heldLines } from '../../../src/engines/native/heldEntries.ts';
 import { LogArchive } from '../../../src/repository/data/LogArchive.ts';
@@ -82,6 +83,15 @@ describe.each([
     await applied(ops, plan, { into });
     expect((await into.get(LOG))?.segments.slice(0, 2)).toMatchObject((await chain()).segments);
     expect(await texts(cluster.client({ metaStore: into }))).toEqual(ENTRIES);
+  });
+
+  test('need a reconfiguration after the loss of any sequencer', async () => {
+    const { segment, sequencers } = await stripedLog(layout);
+    const stripes = sequencers.map((server) => server.serverId);
+    const [first, second] = stripes as [ServerId, ServerId];
+    const placed = { ...segment, sequencer: first, stripes, nextRules: [], universe: [] };
+    expect(judgeLoglet(placed, new Set()).appends).toBe('go on');
+    expect(judgeLoglet(placed, new Set([second])).appends).not.toBe('go on');
   });
 
   test('are part of a restore point', async () => {

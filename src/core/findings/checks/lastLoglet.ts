@@ -6,6 +6,7 @@ import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
+import { replicaGroups } from '../../stripes.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import type { LastLoglet } from '../lastLoglet.ts';
@@ -75,9 +76,14 @@ function inTheWay(
       const sealed = live.filter(({ state }) => state.sealed).map(({ serverId }) => serverId);
       const fate =
         sealed.length > 0 ? `cannot continue, because the loglet is sealed on ${listed(sealed)}` : 'is gone';
+      const { serverId = 'a server', stripes } = info.descriptor?.sequencer ?? {};
+      const subject =
+        stripes === undefined
+          ? `The sequencer of the last loglet of log ${logId}, on ${serverId},`
+          : `The sequencer of a stripe of the last loglet of log ${logId}`;
       return {
         code: 'SEQUENCER_GONE',
-        message: `The sequencer of the last loglet of log ${logId}, on ${info.descriptor?.sequencer.serverId ?? 'a server'}, ${fate}. The log takes appends again after a reconfiguration, which clients start automatically.`,
+        message: `${subject} ${fate}. The log takes appends again after a reconfiguration, which clients start automatically.`,
       };
     }
   }
@@ -149,12 +155,15 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   ).length;
   return logs.flatMap(({ logId, register }): Finding[] => {
     if (register === undefined || lastSegment(register).kind === 'zookeeper') return [];
-    const { logletId, nodeset } = lastSegment(register);
+    const { logletId, nodeset: all } = lastSegment(register);
+    const groups = replicaGroups(all);
+    const nodeset = groups.reduce((least, group) => (group.length < least.length ? group : least));
     const minimum = Math.min(
       ...logServerRules(register.nextRules).map(({ minNodesetSize }) => minNodesetSize),
     );
     const isBelowMinimum = register.nextRules.length > 0 && nodeset.length < minimum;
-    if (!isBelowMinimum && nodeset.length >= Math.min(nodesetSize, usable)) return [];
+    if (!isBelowMinimum && nodeset.length >= Math.min(nodesetSize, Math.floor(usable / groups.length)))
+      return [];
     const wanted = isBelowMinimum
       ? `its minimum is ${minimum} servers`
       : `the configuration asks for ${nodesetSize} servers`;
@@ -165,7 +174,7 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
         logId,
         logletId,
         next: nextCommand('reconfigure', logId),
-        message: `Log ${logId} stores new entries only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. A reconfiguration moves it to more servers.`,
+        message: `Log ${logId} stores ${groups.length > 1 ? 'one stripe' : 'new entries'} only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. A reconfiguration moves it to more servers.`,
       },
     ];
   });
