@@ -14,6 +14,12 @@ import { s3Missing, startS3 } from './harness/s3Peer.ts';
 const GOAL_MS = 4_000;
 const LATENCY_MS = 20;
 
+/** A chain that reaches `mostSegments` is trimmed to its last ten segments. */
+const LOGS = [
+  { name: 'trimmed', mostSegments: 20 },
+  { name: 'untrimmed', mostSegments: Number.POSITIVE_INFINITY },
+];
+
 /** Times the commands that read every snapshot of a log, on an S3 server with the latency of a nearby region. */
 export const backups: Benchmark = {
   name: 'backups',
@@ -22,28 +28,45 @@ export const backups: Benchmark = {
     if (missing.length > 0) return { lines: [], missing };
     const count = setting.quick ? 10 : 1_000;
     const s3 = await startS3(setting);
-    const cluster = await BenchCluster.up(setting, 'one', '--servers', '3', ...s3.flags);
-    setting.say(`writing ${count} snapshots`);
-    await writeSnapshots(cluster, count);
-    const config = join(cluster.dir, 'delayed.yaml');
     const delayed = await startDelayingProxy(setting, s3.endpoint);
-    await writeFile(config, (await readFile(cluster.config, 'utf8')).replaceAll(s3.endpoint, delayed));
-    const works = ['list', 'verify', 'prune'].map((name) => ({
-      name,
-      run: () => vlogDr(['backups', name, '--json', '--config', config]),
-    }));
-    const found = await interleaved(works, { rounds: setting.quick ? 1 : 3 });
-    const lines = [...found].map(([name, ours]): Line => {
-      const what = `${name === 'prune' ? 'plan of prune' : name}, ${count} snapshots, ${LATENCY_MS} ms latency`;
-      const goal = { says: `≤ ${GOAL_MS / 1_000} s`, met: ours.median <= GOAL_MS };
-      return name === 'prune' ? { what, ours } : { what, ours, goal };
-    });
-    return { lines, notes: ['the log is trimmed, so that its chain has 10 to 20 segments'] };
+    setting.say(`writing ${count} snapshots`);
+    const prepared = await Promise.all(
+      (setting.quick ? LOGS.slice(0, 1) : LOGS).map(async ({ name, mostSegments }) => {
+        const cluster = await BenchCluster.up(setting, name, '--servers', '3', ...s3.flags);
+        await writeSnapshots(cluster, { count, mostSegments });
+        const config = join(cluster.dir, 'delayed.yaml');
+        await writeFile(config, (await readFile(cluster.config, 'utf8')).replaceAll(s3.endpoint, delayed));
+        return { config, what: `${count} snapshots, ${name}` };
+      }),
+    );
+    const lines: Line[] = [];
+    for (const log of prepared) lines.push(...(await measure(setting, log)));
+    const notes = [
+      `every request to S3 is delayed by ${LATENCY_MS} ms`,
+      `the trimmed chain has 10 to 20 segments, and the untrimmed chain grows to ${count}`,
+    ];
+    return { lines, notes };
   },
 };
 
+async function measure(
+  setting: Setting,
+  log: { readonly config: string; readonly what: string },
+): Promise<Line[]> {
+  const works = ['list', 'verify', 'prune'].map((name) => ({
+    name,
+    run: () => vlogDr(['backups', name, '--json', '--config', log.config]),
+  }));
+  const found = await interleaved(works, { rounds: setting.quick ? 1 : 3 });
+  return [...found].map(([name, ours]): Line => {
+    const what = `${name === 'prune' ? 'plan of prune' : name}, ${log.what}`;
+    const goal = { says: `≤ ${GOAL_MS / 1_000} s`, met: ours.median <= GOAL_MS };
+    return name === 'prune' ? { what, ours } : { what, ours, goal };
+  });
+}
+
 /** Creates chain versions as reconfigurations and trims would, but writes only to the register and the repository. */
-async function writeSnapshots({ connection }: BenchCluster, count: number): Promise<void> {
+async function writeSnapshots({ connection }: BenchCluster, { count, mostSegments }: { readonly count: number; readonly mostSegments: number }): Promise<void> {
   const { metaStore, snapshots, random } = connection.cluster;
   const first = await metaStore.get(LOG);
   if (first === undefined || snapshots === undefined)
@@ -59,7 +82,7 @@ async function writeSnapshots({ connection }: BenchCluster, count: number): Prom
       start: last.start + 100n,
     };
     chain =
-      chain.segments.length < 20
+      chain.segments.length < mostSegments
         ? extendChain(chain, successor, chain)
         : trimChain(chain, chain.segments.at(-10)?.start ?? chain.trimPoint);
     after = (await snapshots.ensureSnapshot(chain, { after, readBack: false })).document;
