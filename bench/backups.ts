@@ -66,7 +66,10 @@ async function measure(
 }
 
 /** Creates chain versions as reconfigurations and trims would, but writes only to the register and the repository. */
-async function writeSnapshots({ connection }: BenchCluster, { count, mostSegments }: { readonly count: number; readonly mostSegments: number }): Promise<void> {
+async function writeSnapshots(
+  { connection }: BenchCluster,
+  { count, mostSegments }: { readonly count: number; readonly mostSegments: number },
+): Promise<void> {
   const { metaStore, snapshots, random } = connection.cluster;
   const first = await metaStore.get(LOG);
   if (first === undefined || snapshots === undefined)

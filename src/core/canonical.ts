@@ -23,8 +23,14 @@ export function canonicalJson(value: unknown): string {
   return `{${members.join(',')}}`;
 }
 
-/** See `digestsOnce`. */
 const textsOfParts = new WeakMap<object, string>();
+
+/** Returns the canonical JSON of an immutable object that many values share, and caches it for all of them. */
+export function cachedJson(part: object): string {
+  const text = canonicalJson(part);
+  textsOfParts.set(part, text);
+  return text;
+}
 
 /** Lower-case hex SHA-256 of bytes, or of a string's UTF-8. */
 export function sha256(data: string | Uint8Array): string {
@@ -50,7 +56,7 @@ export function digestsOnce<T extends object>(parts: (value: T) => readonly obje
   const of = (value: T): string => {
     const before = digests.get(value);
     if (before !== undefined) return before;
-    for (const part of parts(value)) textsOfParts.set(part, canonicalJson(part));
+    for (const part of parts(value)) cachedJson(part);
     const digest = sha256(canonicalJson(value));
     digests.set(value, digest);
     return digest;

@@ -1,5 +1,6 @@
 import type { z } from 'zod';
-import { canonicalJson, digestsOnce } from './canonical.ts';
+import { canonicalJson } from './canonical.ts';
+import { digestChain } from './chainDigest.ts';
 import type { Frozen } from './codec/common.ts';
 import type { chainIdentitySchema, chainSchema } from './codec/shapes.ts';
 import { compareMoments, sameGeneration } from './generation.ts';
@@ -15,7 +16,7 @@ export type SnapshotPolicy = Chain['snapshots'];
 /** The value that a compare-and-set compares. An engine's own revision is never used alone. */
 export type ChainIdentity = Frozen<z.infer<typeof chainIdentitySchema>>;
 
-export const chainDigest = digestsOnce<Chain>((chain) => chain.segments).of;
+export const chainDigest: (chain: Chain) => string = digestChain;
 
 export function identityOf(chain: Chain): ChainIdentity {
   return { generation: chain.generation, version: chain.version, digest: chainDigest(chain) };

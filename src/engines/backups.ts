@@ -87,15 +87,29 @@ const REQUESTS_AT_A_TIME = 48;
 
 /**
  * Runs `work` for several logs at a time, and returns the results in order. Without `logs`, it covers every log in the
- * repository. `work` receives dependencies that limit the total number of concurrent requests.
+ * repository, and `work` also receives the log's documents as they were listed. `work` receives dependencies that limit
+ * the total number of concurrent requests.
  */
 export async function mapLogs<R>(
   deps: BackupDeps,
   logs: readonly LogId[] | undefined,
-  work: (deps: BackupDeps, logId: LogId) => Promise<R>,
+  work: (deps: BackupDeps, logId: LogId, listed?: readonly SnapshotRef[]) => Promise<R>,
 ): Promise<R[]> {
-  const logIds = [...(logs ?? [])];
-  if (logs === undefined) for await (const logId of deps.snapshots.listLogs()) logIds.push(logId);
   const snapshots = deps.snapshots.through((repository) => limitRequests(repository, REQUESTS_AT_A_TIME));
-  return await TaskPool.each(logIds, LOGS_AT_A_TIME, (logId) => work({ ...deps, snapshots }, logId));
+  const limited = { ...deps, snapshots };
+  if (logs !== undefined) return await TaskPool.each(logs, LOGS_AT_A_TIME, (logId) => work(limited, logId));
+  const pool = new TaskPool(LOGS_AT_A_TIME);
+  const results: R[] = [];
+  let count = 0;
+  try {
+    for await (const [logId, listed] of deps.snapshots.listDocuments()) {
+      const index = count++;
+      await pool.begin(async () => {
+        results[index] = await work(limited, logId, listed);
+      });
+    }
+  } finally {
+    await pool.end();
+  }
+  return results;
 }

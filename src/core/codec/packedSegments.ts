@@ -159,7 +159,7 @@ function toSegments({ tables, ...columns }: Columns): Segment[] {
   });
   if (mostSegmentBytes(segments) > EXPANDED_BYTES) throw new RangeError('too large');
   // The last segment has the highest index and positions, so this checks the limits of all segments.
-  segmentSchema.parse(JSON.parse(toJson(segments.at(-1))));
+  compiled(segmentSchema).parse(JSON.parse(toJson(segments.at(-1))));
   return segments;
 }
 

@@ -5,7 +5,7 @@ import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { LogId, Position } from '../../core/ids.ts';
 import type { DataManifest, NamedData } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import type { LogDocument, SnapshotDocument } from '../../repository/snapshots/format.ts';
+import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repository/snapshots/format.ts';
 
 import { Semaphore } from '../../system/concurrency.ts';
 import { type BackupDeps, formatId, mapLogs } from '../backups.ts';
@@ -76,7 +76,9 @@ export async function verifyBackups(
     points: await neededByPoints(archive),
     turns: new Semaphore(DATA_LOGS_AT_A_TIME),
   };
-  const logs = await mapLogs(deps, options.logs, (limited, logId) => verifyLog(limited, logId, data));
+  const logs = await mapLogs(deps, options.logs, (limited, logId, listed) =>
+    verifyLog(limited, { logId, listed }, data),
+  );
   return {
     // An empty repository has no problems, but it is not ok, because nothing can be restored from it.
     ok: logs.length > 0 && logs.every(({ problems, newest }) => problems.length === 0 && newest !== null),
@@ -90,7 +92,7 @@ const DATA_LOGS_AT_A_TIME = 4;
 
 async function verifyLog(
   deps: BackupDeps,
-  logId: LogId,
+  { logId, listed }: { readonly logId: LogId; readonly listed: readonly SnapshotRef[] | undefined },
   data:
     | {
         readonly archive: LogArchive;
@@ -100,7 +102,7 @@ async function verifyLog(
     | undefined,
 ): Promise<LogVerdict> {
   const check = new HistoryCheck();
-  for await (const found of deps.snapshots.documents(logId)) {
+  for await (const found of deps.snapshots.documents(logId, listed)) {
     if ('problem' in found) check.damaged(formatId(found.ref), found.ref, found.problem);
     else check.sound(formatId(found.ref), found.document);
   }

@@ -37,6 +37,7 @@ import {
   loggedIds,
   newestFirst,
   newestSnapshot,
+  refsByLog,
   type SnapshotItem,
 } from './read.ts';
 import { type Ensured, type EnsureOptions, ensureSnapshot } from './write.ts';
@@ -97,10 +98,13 @@ export class Snapshots {
     }
   }
 
-  /** Lists all documents, including fences, openings and gaps, oldest first. It reads a few documents ahead. */
-  async *documents(logId: LogId): AsyncIterable<Found> {
-    const store = { ...this.#writer, partCache: new Map() };
-    const refs = await documentRefs(store, logId);
+  /**
+   * Lists all documents, including fences, openings and gaps, oldest first. It reads a few documents ahead. `listed`
+   * saves a request if the caller has the log's entry of `listDocuments`.
+   */
+  async *documents(logId: LogId, listed?: readonly SnapshotRef[]): AsyncIterable<Found> {
+    const store = { ...this.#writer, partCache: new Map(), recentSegments: new Map() };
+    const refs = listed ?? (await documentRefs(store, logId));
     for await (const found of mapAhead(refs, DOCUMENTS_AHEAD, (ref) => findDocument(store, ref)))
       if (found !== undefined) yield found;
   }
@@ -125,6 +129,11 @@ export class Snapshots {
 
   listLogs(): AsyncIterable<LogId> {
     return loggedIds(this.#writer);
+  }
+
+  /** Like `listLogs`, but also yields the documents of each log, without reading them. */
+  listDocuments(): AsyncIterable<readonly [LogId, readonly SnapshotRef[]]> {
+    return refsByLog(this.#writer);
   }
 
   /** Checks whether the repository has any document of this log. If it does, an empty register must have been lost. */

@@ -36,6 +36,8 @@ export interface PartStore {
   readonly clusterId: ClusterId;
   /** Set while many snapshots are read in sequence, so that the parts that they share are fetched once. */
   readonly partCache?: Map<string, Promise<FoundPart>>;
+  /** Set together with `partCache`. It holds the segments that recent snapshots stored outside their parts. */
+  readonly recentSegments?: Map<number, Segment>;
 }
 
 export interface FoundPart {
@@ -118,6 +120,36 @@ function readParts(store: PartStore, stored: CompactSnapshot): Promise<FoundPart
   );
 }
 
+/** Twice the size of the smallest part, because snapshots are read slightly out of order. */
+const RECENT_SEGMENTS = 128;
+
+/**
+ * Successive snapshots repeat their newest segments. Using one object for equal segments means that each is serialized
+ * only once for all digests and comparisons.
+ */
+function shareSegments({ recentSegments }: PartStore, segments: Segments): Segments {
+  if (recentSegments === undefined) return segments;
+  return segments.map((segment) => {
+    const slot = segment.index % RECENT_SEGMENTS;
+    const recent = recentSegments.get(slot);
+    if (recent !== undefined && isSameData(recent, segment)) return recent;
+    recentSegments.set(slot, segment);
+    return segment;
+  });
+}
+
+/** Compares decoded JSON. It is several times as fast as `isDeepStrictEqual`, which handles every kind of object. */
+function isSameData(one: unknown, other: unknown): boolean {
+  if (one === other) return true;
+  if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
+  const keys = Object.keys(one);
+  return (
+    Array.isArray(one) === Array.isArray(other) &&
+    keys.length === Object.keys(other).length &&
+    keys.every((key) => key in other && isSameData(Reflect.get(one, key), Reflect.get(other, key)))
+  );
+}
+
 /** Reads the parts of a compact snapshot, assembles its chain, and checks the chain against its digest. */
 export async function assembleSnapshot(
   store: PartStore,
@@ -135,7 +167,7 @@ export async function assembleSnapshot(
     };
   // The first part may start with segments that have been trimmed since it was written.
   const segments = ([] as Segment[])
-    .concat(...parts.map((part) => part.segments ?? []), newest.value)
+    .concat(...parts.map((part) => part.segments ?? []), shareSegments(store, newest.value))
     .filter(({ index }) => index >= firstIndex);
   const damagedCopies = parts.flatMap((part) => part.damagedCopies);
   const document = {

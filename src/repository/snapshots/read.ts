@@ -116,6 +116,22 @@ export async function* loggedIds(store: SnapshotStore): AsyncIterable<LogId> {
   }
 }
 
+/** Lists the documents of all logs in one pass, and yields them log by log, in the order of `documentRefs`. */
+export async function* refsByLog(store: SnapshotStore): AsyncIterable<[LogId, SnapshotRef[]]> {
+  let refs: SnapshotRef[] = [];
+  for await (const key of store.repository.list(logsPrefix(store.clusterId))) {
+    const ref = refOfKey(store.clusterId, key);
+    if (ref === undefined) continue;
+    const [first] = refs;
+    if (first !== undefined && first.logId !== ref.logId) {
+      yield [first.logId, refs.sort(compareMoments)];
+      refs = [];
+    }
+    refs.push(ref);
+  }
+  if (refs[0] !== undefined) yield [refs[0].logId, refs.sort(compareMoments)];
+}
+
 export function describeRef(ref: SnapshotRef): string {
   return `log ${ref.logId}, generation ${describeGeneration(ref.generation)}, version ${ref.version}`;
 }

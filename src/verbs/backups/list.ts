@@ -79,9 +79,9 @@ export async function listBackups(
   options: { readonly logs?: readonly LogId[] } = {},
 ): Promise<BackupsListResult> {
   const configSavedAt = (await deps.snapshots.loadConfig())?.savedAt ?? null;
-  const logs = await mapLogs(deps, options.logs, async ({ snapshots }, logId) => {
+  const logs = await mapLogs(deps, options.logs, async ({ snapshots }, logId, listed) => {
     const listing: Listing = { snapshots: [], fences: [] };
-    for await (const found of snapshots.documents(logId)) add(listing, found);
+    for await (const found of snapshots.documents(logId, listed)) add(listing, found);
     return listing;
   });
   return {

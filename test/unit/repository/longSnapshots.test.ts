@@ -7,7 +7,7 @@ import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/EncryptedRepository.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
-import { documentKey, partsPrefix } from '../../../src/repository/snapshots/format.ts';
+import { documentKey, logsPrefix, partsPrefix } from '../../../src/repository/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { applyPrune, planPruneBackups } from '../../../src/verbs/backups/prune.ts';
@@ -222,4 +222,32 @@ test('a new version of a long chain adds about as much as one of a short chain',
   const [short, long] = [await addedBytes(256 + 32), await addedBytes(2_560 + 32)];
   expect(short).toBeLessThan(6_000);
   expect(long / short).toBeLessThan(1.3);
+});
+
+test('successive snapshots share their equal newest segments, and keep a changed one apart', async () => {
+  const backups = setUp();
+  const first = await backups.write(longChain(330));
+  const next = longer(first);
+  const second = await backups.write({
+    ...next,
+    segments: next.segments.map((one) => (one.index === 325 ? { ...one, lost: [] } : one)),
+  });
+  const stored = await collect(backups.snapshots.list(LOG));
+  const [before, after] = stored.flatMap((item) => ('document' in item ? item.document.chain : []));
+  expect([before, after]).toEqual([first, second]);
+  expect(after?.segments[324]).toBe(before?.segments[324]);
+});
+
+test('verifying all logs lists their snapshots only once', async () => {
+  const memory = new MemoryRepository();
+  const prefixes: string[] = [];
+  const list = (prefix: string) => {
+    prefixes.push(prefix);
+    return memory.list(prefix);
+  };
+  const backups = setUp(withMethods(memory as Repository, { list }));
+  await backups.write(longChain(3), 2);
+  prefixes.length = 0;
+  expect(await backups.problems()).toEqual([]);
+  expect(prefixes).toEqual([logsPrefix(CLUSTER)]);
 });

@@ -1,0 +1,64 @@
+import { createHash, type Hash } from 'node:crypto';
+import { cachedJson, canonicalJson } from './canonical.ts';
+
+/** The fields of a chain that determine how it is hashed. The digest covers all of its fields. */
+interface HasSegments {
+  readonly segments: readonly { readonly index: number }[];
+}
+
+/**
+ * The state of a hash after the first segments of a chain. In canonical JSON, the fields that change with every version
+ * follow the segments, so the next version can usually continue from this state. Without it, hashing every version of a
+ * growing chain would take quadratic time.
+ */
+interface Checkpoint {
+  /** The text before the first segment. */
+  readonly opening: string;
+  readonly segments: readonly object[];
+  readonly hash: Hash;
+}
+
+/** A checkpoint ends before an index that is a multiple of this, as the parts that snapshots share do. */
+const CHECKPOINT_EVERY = 64;
+
+/** Keyed by the first segment, which successive versions share until the log is trimmed. */
+const checkpoints = new WeakMap<object, Checkpoint>();
+const digests = new WeakMap<object, string>();
+
+/** Returns the SHA-256 of a chain's canonical JSON. The chain and its segments must not be modified afterwards. */
+export function digestChain(chain: HasSegments): string {
+  const digest = digests.get(chain) ?? computeDigest(chain);
+  digests.set(chain, digest);
+  return digest;
+}
+
+function computeDigest({ segments, ...head }: HasSegments): string {
+  const { opening, closing } = surroundSegments(head);
+  const lastIndex = segments.at(-1)?.index ?? 0;
+  const settled = segments.slice(0, -1 - (lastIndex % CHECKPOINT_EVERY));
+  const hash = hashSettled(opening, settled);
+  return hash.update(segments.slice(settled.length).map(cachedJson).join(',') + closing).digest('hex');
+}
+
+/** Returns the canonical JSON before the first segment, and after the last. */
+function surroundSegments(head: object): { readonly opening: string; readonly closing: string } {
+  const members = Object.entries(head);
+  const before = canonicalJson(Object.fromEntries(members.filter(([key]) => key < 'segments'))).slice(1, -1);
+  const after = canonicalJson(Object.fromEntries(members.filter(([key]) => key > 'segments'))).slice(1, -1);
+  return { opening: `{${before && `${before},`}"segments":[`, closing: `]${after && `,${after}`}}` };
+}
+
+/** Returns a new hash of the opening and these segments, each of which is followed by a comma. */
+function hashSettled(opening: string, segments: readonly object[]): Hash {
+  const [first] = segments;
+  if (first === undefined) return createHash('sha256').update(opening);
+  const known = checkpoints.get(first);
+  // Segments are compared by identity. An equal copy is hashed again, which is slower but gives the same result.
+  const isUsable = known?.opening === opening && known.segments.every((one, at) => one === segments[at]);
+  const hash = isUsable ? known.hash.copy() : createHash('sha256').update(opening);
+  const added = segments.slice(isUsable ? known.segments.length : 0);
+  if (added.length === 0) return hash;
+  hash.update(`${added.map(cachedJson).join(',')},`);
+  checkpoints.set(first, { opening, segments, hash: hash.copy() });
+  return hash;
+}
