@@ -13,7 +13,7 @@ import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { anyOfText } from '../../../plans/text.ts';
-import { limitRequests } from '../../../repository/limited.ts';
+import { answerTogether, limitRequests } from '../../../repository/limited.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readConsent } from './consent.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
@@ -147,7 +147,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
 
 function withLimitedRepository(cluster: Cluster): Cluster {
   const snapshots = cluster.snapshots?.through((repository) =>
-    limitRequests(repository, REPOSITORY_REQUESTS),
+    answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), cluster.clock),
   );
   return snapshots === undefined ? cluster : { ...cluster, snapshots };
 }
