@@ -27,8 +27,13 @@ export interface ServerOptions {
 
 const MAIN_CLASS = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
 
-/** Debian's jar names its dependencies in its manifest, except for a logger. */
-const DEBIAN_JARS = ['/usr/share/java/zookeeper.jar', '/usr/share/java/slf4j-simple.jar'] as const;
+/** Debian's jar names its dependencies in its manifest, except for a logger and the parts of Netty that TLS needs. */
+const DEBIAN_JARS = [
+  '/usr/share/java/zookeeper.jar',
+  '/usr/share/java/slf4j-simple.jar',
+  '/usr/share/java/netty-codec.jar',
+  '/usr/share/java/netty-resolver.jar',
+] as const;
 
 /** These options favour a fast start and a small footprint over peak throughput. */
 const JVM_OPTIONS = [
