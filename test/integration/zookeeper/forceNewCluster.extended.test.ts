@@ -59,7 +59,7 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
   });
 
   test('an old majority that returns is reported as stale, and cannot change a log', async () => {
-    await sandbox.killMember('m1');
+    await sandbox.must(0, 'sandbox', 'kill', 'm1');
     for (const id of ['m2', 'm3']) await restoreOldData(id);
     await sandbox.must(0, 'sandbox', 'start', 'm2', 'm3');
     const { findings } = await sandbox.json<Assessed>(3, 'assess');
@@ -76,7 +76,7 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
 
   test('prints working commands for members that it cannot control', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
-    await sandbox.killMember('m1');
+    await sandbox.must(0, 'sandbox', 'kill', 'm1');
     const config = parse(await sandbox.text('vlog-dr.yaml'));
     delete config.metaStore.localRunDir;
     for (const member of config.metaStore.members) member.dataDir = sandbox.file(member.dataDir);
