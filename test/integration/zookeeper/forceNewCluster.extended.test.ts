@@ -129,6 +129,7 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
       sandbox.file('vlog-dr.yaml'),
       stringify({ ...config, zookeeper: { url: config.metaStore.url } }),
     );
+    await sandbox.must(0, 'admit', 'zk', '--apply', '--yes');
     await sandbox.must(0, 'reconfigure', '1', '--kind', 'zookeeper', '--apply', '--yes');
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
     const { stdout } = await sandbox.run(['force-new-cluster', '--json']);
