@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -10,8 +10,9 @@ import { backups } from './backups.ts';
 import { dataBackup, dataRestore } from './data.ts';
 import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
-import { markdownOf, tableOf } from './harness/print.ts';
+import { tableOf } from './harness/print.ts';
 import { ROOT } from './harness/programs.ts';
+import { writeResults } from './harness/resultsPage.ts';
 import { logletKinds } from './logletKinds.ts';
 import { longChain } from './longChain.ts';
 import { manyLogs } from './manyLogs.ts';
@@ -31,8 +32,8 @@ import { virtualisation } from './virtualisation.ts';
 
 /**
  * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]` runs the named benchmarks, or all of them, and
- * prints one table. It writes the machine, the versions and every sample to `bench/results/NAME.json`. On a full run,
- * `--write` also updates the table in the docs. The exit code is 1 only if a benchmark failed to run.
+ * prints one table. It writes the machine, the versions and every sample to `bench/results/NAME.json`. `--write`
+ * also updates their tables in the docs. The exit code is 1 only if a benchmark failed to run.
  */
 const BENCHMARKS: readonly Benchmark[] = [
   startup,
@@ -138,16 +139,6 @@ function aboutOf({ cpu, cores, memoryGb, system, loadAverage, fdatasyncMs, versi
   return `${cores} × ${cpu}, ${memoryGb} GB, ${system}, load ${loadAverage.join(' ')}, fdatasync ${fdatasyncMs.median.toFixed(2)} ms\n${programs.join(' · ')}`;
 }
 
-const [BEGIN, END] = ['<!-- npm run bench -- --write -->', '<!-- end -->'];
-
-async function writeDocs(results: string): Promise<void> {
-  const page = join(ROOT, 'docs', 'performance.md');
-  const text = await readFile(page, 'utf8');
-  const [from, to] = [text.indexOf(BEGIN), text.indexOf(END)];
-  if (from === -1 || to < from) throw new Error(`${page} has no place for the table: ${BEGIN} … ${END}`);
-  await writeFile(page, `${text.slice(0, from + BEGIN.length)}\n\n${results}\n\n${text.slice(to)}`);
-}
-
 async function main(): Promise<number> {
   const unknown = positionals.filter((name) => !BENCHMARKS.some((one) => one.name === name));
   if (unknown.length > 0) {
@@ -155,10 +146,8 @@ async function main(): Promise<number> {
     process.stderr.write(`There is no benchmark ${unknown.join(', ')}; there are ${known}.\n`);
     return 2;
   }
-  if (values.write && (positionals.length > 0 || values.quick)) {
-    process.stderr.write(
-      'The table in the docs is of one whole run: --write goes with no name, and not with --quick.\n',
-    );
+  if (values.write && values.quick) {
+    process.stderr.write('--write cannot be combined with --quick, whose timings mean nothing.\n');
     return 2;
   }
   const machine = await describeMachine(tmpdir());
@@ -180,7 +169,12 @@ async function main(): Promise<number> {
   const outcomes = new Map(results.flat());
   const about = aboutOf(machine);
   process.stdout.write(`${tableOf(outcomes)}\n${about}\n`);
-  if (values.write) await writeDocs(`${about}\n\n${markdownOf(outcomes)}`);
+  if (values.write)
+    await writeResults(
+      outcomes,
+      machine,
+      BENCHMARKS.map(({ name }) => name),
+    );
   return broke;
 }
 

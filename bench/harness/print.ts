@@ -11,11 +11,13 @@ export function tableOf(outcomes: ReadonlyMap<string, Outcome>): string {
   return [table.toString(), ...notesOf(outcomes)].join('\n');
 }
 
-/** Formats the results as a Markdown table for the docs. */
-export function markdownOf(outcomes: ReadonlyMap<string, Outcome>): string {
-  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
-  const table = [line(HEAD), `|${'---|'.repeat(HEAD.length)}`, ...rowsOf(outcomes).map(line)];
-  return [...table, '', ...notesOf(outcomes).map((note) => `- ${note}`)].join('\n');
+/** Formats the results of one benchmark as a Markdown table for the docs, followed by its notes. */
+export function markdownOf(name: string, outcome: Outcome): string {
+  const line = ([, ...cells]: readonly string[]) => `| ${cells.join(' | ')} |`;
+  const one = new Map([[name, outcome]]);
+  const table = [line(HEAD), `|${'---|'.repeat(HEAD.length - 1)}`, ...rowsOf(one).map(line)];
+  const notes = notesOf(one).map((note) => `- ${note.slice(`${name}: `.length)}`);
+  return [...table, ...(notes.length > 0 ? ['', ...notes] : [])].join('\n');
 }
 
 function rowsOf(outcomes: ReadonlyMap<string, Outcome>): string[][] {

@@ -240,9 +240,9 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['quorums', 'disks'],
     edits: [
       {
-        code: 'if (!mine || held.localTail !== held.start) return this.#gone();',
+        code: 'if (mine.length === 0 || held.localTail !== held.start) return this.#gone();',
         instead:
-          'if (sequencer.serverId !== self || incarnation === undefined || mine === undefined) return this.#gone();',
+          'if (sequencer.serverId === self && mine.length === 0) mine.push(0); if (mine.length === 0) return this.#gone();',
       },
       {
         code: "return same ? undefined : { code: 'conflict', position };",
