@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DrError } from '../src/core/errors.ts';
 import { logId } from '../src/core/ids.ts';
-import { findZooKeeper } from '../src/lab/sandbox/zookeeperServer.ts';
+import { findZooKeeper } from '../src/engines/zookeeper/server.ts';
 import type { VirtualLog } from '../src/log/client/VirtualLog.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, connectTo, LOG } from './harness/cluster.ts';
