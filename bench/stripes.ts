@@ -7,8 +7,9 @@ import { statisticsOf } from './harness/measure.ts';
 import { vlogDr } from './harness/programs.ts';
 
 const WRITERS = 4;
-const BATCH = Array.from({ length: 64 }, () => Buffer.alloc(4096, 'x'));
-const BATCH_MIB = (BATCH.length * 4096) / 2 ** 20;
+const ENTRY_KIB = 32;
+const BATCH = Array.from({ length: 64 }, () => Buffer.alloc(ENTRY_KIB * 1024, 'x'));
+const BATCH_MIB = (BATCH.length * ENTRY_KIB) / 1024;
 /** The kernel reports CPU time in ticks of 10 ms. */
 const TICK_MS = 10;
 
@@ -39,11 +40,11 @@ export const stripes: Benchmark = {
       layouts.push({ name, id, rates: [] as number[], costs: [] as number[] });
     }
     // The first round warms up the servers, and is not counted.
-    for (let round = 0; round <= (setting.quick ? 1 : 5); round += 1) {
+    for (let round = 0; round <= (setting.quick ? 1 : 3); round += 1) {
       setting.say(`round ${round}`);
       for (const { id, rates, costs } of layouts) {
         const before = await cpuMs(pids);
-        const { mib, seconds } = await write(cluster, id, setting.quick ? 200 : 1_500);
+        const { mib, seconds } = await write(cluster, id, setting.quick ? 200 : 2_500);
         const used = (await cpuMs(pids)).map((after, server) => after - (before[server] ?? 0));
         if (round === 0) continue;
         rates.push(mib / seconds);
@@ -58,7 +59,7 @@ export const stripes: Benchmark = {
       );
     return {
       lines,
-      notes: [`${WRITERS} writers, batches of ${BATCH.length} entries of 4 KiB, three copies`],
+      notes: [`${WRITERS} writers, batches of ${BATCH.length} entries of ${ENTRY_KIB} KiB, three copies`],
     };
   },
 };

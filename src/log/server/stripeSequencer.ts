@@ -15,7 +15,7 @@ interface EarlyPart {
 }
 
 /** The shortest and longest delay between two rounds of asking the other stripes for their tails. */
-const POLL_MS = { least: 5, most: 500 };
+const POLL_MS = { least: 40, most: 500 };
 
 /**
  * The sequencer of one stripe (protocol §12). A client reserves positions from the sequencer of stripe 0, and then sends

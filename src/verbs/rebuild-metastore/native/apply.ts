@@ -13,7 +13,8 @@ import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { anyOfText } from '../../../plans/text.ts';
-import { answerTogether, limitRequests } from '../../../repository/limited.ts';
+import { limitRequests } from '../../../repository/limited.ts';
+import { answerTogether } from '../../../system/answerTogether.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readConsent } from './consent.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
@@ -134,7 +135,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
             reviewed.get(log.logId)?.renewed ? { ...log, renewed: true as const } : log,
           );
           results = await restoreEach(
-            { ...input, cluster: withLimitedRepository(input.cluster), plan: fenced.value },
+            { ...inStep(input), plan: fenced.value },
             marked,
             new Map(forks.map(({ log, file }) => [log.logId, file.value])),
           );
@@ -145,11 +146,14 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
   };
 }
 
-function withLimitedRepository(cluster: Cluster): Cluster {
+/** Keeps the logs in step, although the repository and the MetaStore answer only a few of them at a time. */
+function inStep(input: ApplyInput): ApplyInput {
+  const { cluster } = input;
+  const into = answerTogether(input.into, ['get', 'compareAndSet', 'proveWritable'], cluster.clock);
   const snapshots = cluster.snapshots?.through((repository) =>
-    answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), cluster.clock),
+    answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), ['get', 'putIfAbsent'], cluster.clock),
   );
-  return snapshots === undefined ? cluster : { ...cluster, snapshots };
+  return { ...input, into, cluster: snapshots === undefined ? cluster : { ...cluster, snapshots } };
 }
 
 export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {

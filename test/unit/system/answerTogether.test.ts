@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { answerTogether } from '../../../src/repository/limited.ts';
 import type { Repository } from '../../../src/repository/Repository.ts';
+import { answerTogether } from '../../../src/system/answerTogether.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
@@ -12,7 +12,11 @@ function readAll(durations: readonly number[]): Promise<string[]> {
     await clock.sleep(Number(key));
     if (key === '13') throw new Error('refused');
   };
-  const repository = answerTogether(withMethods(new MemoryRepository() as Repository, { get }), clock);
+  const repository = answerTogether(
+    withMethods(new MemoryRepository() as Repository, { get }),
+    ['get'],
+    clock,
+  );
   const began = clock.now();
   return Promise.all(
     durations.map(async (ms) => {
