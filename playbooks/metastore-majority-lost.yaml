@@ -7,7 +7,12 @@ symptom: >-
 severity: critical
 drivers: [native]
 minutes: { least: 5, most: 30 }
-appliesWhen: { finding: METASTORE_UNREACHABLE, metaStoreKind: [etcd, zookeeper], not: { finding: [FORK, CONTRADICTION] } }
+appliesWhen:
+  {
+    finding: METASTORE_UNREACHABLE,
+    metaStoreKind: [etcd, zookeeper],
+    not: { finding: [FORK, CONTRADICTION] },
+  }
 now: >-
   The chains cannot be read or changed. The entries are safe on the LogServers, and running clients keep appending. However,
   if a LogServer fails now, no log can be moved off it. You have time to read each step.
