@@ -62,6 +62,7 @@ beforeAll(async () => {
     drop: { generation, logletId: other.logletId },
     states: { logletIds: [logletId] },
     digest: { logletId, from: 0n, to: 3n },
+    reserve: { logletId, count: 1 },
     pause: { pauseId: 'p', logletIds: [logletId], forMs: 100 },
     resume: { pauseId: 'p', logletIds: [logletId] },
   };
