@@ -38,6 +38,11 @@ export function ownPart(span: Span, start: Position, stripe: Stripe | undefined)
   return from < to ? [{ from, to }] : [];
 }
 
+/** Narrows spans to the positions that a copy is meant to hold. Nothing is missing where it lacks only placeholders. */
+export function ownSpans(spans: readonly Span[], { descriptor, stripe }: LogletState): Span[] {
+  return spans.flatMap((span) => ownPart(span, descriptor.start, stripe));
+}
+
 export const NO_PAYLOAD = new Uint8Array(0);
 const NO_PAYLOAD_CRC = crc32c(NO_PAYLOAD);
 

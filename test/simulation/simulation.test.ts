@@ -108,6 +108,7 @@ describe('seeds that once failed', () => {
     ['crash', 88629],
     ['long', 130870],
     ['advice', 154720],
+    ['striped-advice', 6850],
   ])('%s %i violates no invariant when the operator follows advice', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });

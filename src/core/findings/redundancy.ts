@@ -18,7 +18,7 @@ import {
   toLaterCopy,
   uncovered,
 } from '../reconstruct/segments.ts';
-import { ownPart } from '../stripes.ts';
+import { ownPart, ownSpans } from '../stripes.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
 
 /**
@@ -211,7 +211,7 @@ export function becomesWhole(
   const unhealed = within({ from, to: end }, copy.state.corrupt ?? []).flatMap((span) =>
     without(span, [...(planned?.damaged ?? []), ...(info.lost ?? [])]),
   );
-  return reaches >= segment.end && unhealed.length === 0;
+  return reaches >= segment.end && ownSpans(unhealed, copy.state).length === 0;
 }
 
 /**

@@ -5,7 +5,7 @@ import { isOnEnsemble, logServerRules } from '../ensemble.ts';
 import type { Copy, Interval, ObservedServer } from '../evidence.ts';
 import type { LogletId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
-import { copiesOf, membersOf, ownPart, type Stripe, storedStripes } from '../stripes.ts';
+import { copiesOf, membersOf, ownPart, ownSpans, type Stripe, storedStripes } from '../stripes.ts';
 import type { InstallEvidence, LogletInfo } from './logletInfo.ts';
 
 /** One segment of the rebuilt chain: its state, the evidence for it, and how much of its data survives. */
@@ -253,7 +253,9 @@ function wholeCopies(
 ): number {
   if (to === undefined) return copies.length;
   const lacks = (copy: Copy) => uncovered({ from, to }, [copy]).flatMap((gap) => without(gap, lost));
-  return copies.filter((copy) => holdsAll(copy, { from, to }) || lacks(copy).length === 0).length;
+  return copies.filter(
+    (copy) => holdsAll(copy, { from, to }) || ownSpans(lacks(copy), copy.state).length === 0,
+  ).length;
 }
 
 /** Like `uncovered`, for the copies of a loglet whose stripes may have separate nodesets. */

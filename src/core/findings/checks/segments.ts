@@ -6,6 +6,7 @@ import type { ServerId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from '../../reconstruct/segments.ts';
+import { ownSpans } from '../../stripes.ts';
 import { type ClusterState, findVerdict, type LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
 import { planRedundancy } from '../redundancy.ts';
@@ -33,7 +34,8 @@ const entriesCorrupt: Check = ({ logs }) =>
     log.rebuilt.branching.path.flatMap((info) =>
       info.copies.flatMap(({ serverId, state, retired }) => {
         if (retired === true) return [];
-        const corrupt = (state.corrupt ?? []).flatMap((span) => neededSpans(log, info, span));
+        const needed = (state.corrupt ?? []).flatMap((span) => neededSpans(log, info, span));
+        const corrupt = ownSpans(needed, state);
         const [first] = corrupt;
         if (first === undefined) return [];
         const count = positionsIn(corrupt);

@@ -5,6 +5,7 @@ import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
+import { ownSpans } from '../../../core/stripes.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { compareCopies } from '../../../engines/native/compareCopies.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
@@ -178,8 +179,8 @@ function withCopies(
 }
 
 /** Whether the copy lacks any entries besides those whose loss an operator accepted. */
-function lacksMore({ corrupt = [] }: LogletState, { lost = [] }: Segment): boolean {
-  return corrupt.some((span) => without(span, lost).length > 0);
+function lacksMore(state: LogletState, { lost = [] }: Segment): boolean {
+  return (state.corrupt ?? []).some((span) => ownSpans(without(span, lost), state).length > 0);
 }
 
 interface CopyTask {
