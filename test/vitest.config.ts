@@ -38,8 +38,9 @@ const ON_ETCD = [
 const EXTENDED = [
   'test/integration/**/*.extended.test.ts',
   'test/integration/drill/every.test.ts',
+  'test/integration/faults/{admit,fence,forceNewCluster,retire}.test.ts',
   'test/integration/playbook/killed.test.ts',
-  'test/integration/restate/{disasters,drills,playbooks,restorePoint}.test.ts',
+  'test/integration/restate/{disasters,drills,frozenNode,playbooks,restorePoint,sandboxLoad}.test.ts',
 ];
 const script = process.env.npm_lifecycle_event;
 const leftOut = script === 'test:slow' ? EXTENDED : [];
