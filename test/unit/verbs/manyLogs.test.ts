@@ -59,7 +59,7 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
   const logs = await logsThatNeed(ops, 'reconfigure');
   const plan = await planFor(ops, logs);
   expect(severalLogsText(plan, reconfigureKind.summary, false)).toMatchInlineSnapshot(`
-    "Plan 2addc22493de for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
+    "Plan 63ff619af0e8 for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
     What will be done:

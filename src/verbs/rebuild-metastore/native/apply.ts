@@ -153,7 +153,9 @@ function inStep(input: ApplyInput): ApplyInput {
   const snapshots = cluster.snapshots?.through((repository) =>
     answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), ['get', 'putIfAbsent'], cluster.clock),
   );
-  return { ...input, into, cluster: snapshots === undefined ? cluster : { ...cluster, snapshots } };
+  // Chains are cached only if they are written to the cluster's own MetaStore, so the two must stay the same object.
+  const metaStore = input.into === cluster.metaStore ? into : cluster.metaStore;
+  return { ...input, into, cluster: { ...cluster, metaStore, ...(snapshots && { snapshots }) } };
 }
 
 export async function applyRebuild(input: ApplyInput): Promise<readonly LogResult[]> {
