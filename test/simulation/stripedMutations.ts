@@ -4,7 +4,7 @@ import type { Mutation } from './mutation.ts';
 export const STRIPED_MUTATIONS: readonly Mutation[] = [
   {
     name: 'stripes: one sealed stripe is enough',
-    profiles: ['striped-quorums', 'striped-races'],
+    profiles: ['striped-tails', 'striped-disks', 'striped-network'],
     edits: [
       {
         code: 'return !commits(system.alternatives, wholeMask(system) & ~toMask(system, servers));',
