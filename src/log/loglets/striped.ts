@@ -2,7 +2,7 @@ import type { Segment } from '../../core/chain.ts';
 import { attempt, isPortError, NotOffered, PortError } from '../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { stripeAt } from '../../core/stripes.ts';
-import { askAll, describeReplies, REFUSED } from '../askAll.ts';
+import { askAll, REFUSED } from '../askAll.ts';
 import type { AppendOutcome, LogServer } from '../LogServer.ts';
 import { NativeLoglet, refusalOfEnded, sequencerServer } from './native.ts';
 import type { Servers } from './stores.ts';
@@ -70,16 +70,16 @@ export function appendParts(
 }
 
 /**
- * Names the servers whose release predates striped loglets, or returns an empty string. Such a server can store neither
+ * Lists the servers whose release predates striped loglets. Such a server can store neither
  * a striped loglet nor the records that later loglets keep of it.
  */
-export async function findOutdatedServers(servers: Servers, unusedId: LogletId): Promise<string> {
+export async function findOutdatedServers(servers: Servers, unusedId: LogletId): Promise<ServerId[]> {
   const replies = await askAll<unknown>(
     servers,
     servers.keys(),
     async (server) => (await server.reserve?.(unusedId, 1)) ?? { ok: true, value: undefined },
   );
-  return describeReplies(
-    replies.filter((reply) => reply.kind === 'nothing' && reply.error instanceof NotOffered),
+  return replies.flatMap((reply) =>
+    reply.kind === 'nothing' && reply.error instanceof NotOffered ? [reply.serverId] : [],
   );
 }

@@ -2,6 +2,7 @@ import { type Chain, lastSegment } from '../../core/chain.ts';
 import type { Durability } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
 import { type LogId, logletId, type ServerId } from '../../core/ids.ts';
+import { listed } from '../../core/logNames.ts';
 import { assertRoom } from '../../core/registerSize.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { type Cluster, logContext } from '../../engines/native/cluster.ts';
@@ -64,11 +65,7 @@ async function preview(
   const ctx = logContext(cluster, chain.logId);
   const live = await probeServers(ctx, chain.clusterId);
   stopIfLater(live, chain.generation);
-  const outdated =
-    request.kind === 'striped'
-      ? await findOutdatedServers(cluster.logServers, logletId(ctx.random.ulid()))
-      : '';
-  if (outdated !== '') return { problem: `Every server must support striped loglets: ${outdated}.` };
+  if (request.kind === 'striped') await assertStripesSupported(cluster);
   try {
     // A policy change takes two reconfigurations: the first loglet allows the policy that the second one uses.
     // The same is true of a move to an ensemble that was configured after the last loglet was created.
@@ -82,6 +79,15 @@ async function preview(
     if (!(error instanceof DrError) || error.code !== 'E_NO_ADMISSIBLE_NODESET') throw error;
     return { problem: error.message.trim() };
   }
+}
+
+async function assertStripesSupported({ logServers, random }: Cluster): Promise<void> {
+  const outdated = await findOutdatedServers(logServers, logletId(random.ulid()));
+  if (outdated.length === 0) return;
+  throw new DrError('E_VERSION_TOO_OLD', {
+    message: `Every LogServer must support striped loglets, but ${listed(outdated)} must be upgraded first. Nothing was changed.`,
+    context: { servers: outdated },
+  });
 }
 
 /**

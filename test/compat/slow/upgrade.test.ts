@@ -111,8 +111,8 @@ describe.each(RELEASES)('a cluster of %s', (release) => {
   test('gets no striped loglet until its servers are upgraded, and old clients then fail without harm', async () => {
     const { old, current } = await start();
     const stripe = 'reconfigure 1 --stripes 2 --apply --yes';
-    const refused = await current.run(stripe, 4);
-    expect(refused.stdout + refused.stderr).toContain('s1 must be upgraded first');
+    const refused = await current.start(stripe).ended;
+    expect(refused.stderr).toMatch(/E_VERSION_TOO_OLD.*s1, s2, s3 and s4 must be upgraded/s);
     for (const id of [...SERVERS, 'm1']) await restart(current, id);
     await current.run(stripe);
     await current.run('sandbox load --entries 20');
