@@ -3,7 +3,7 @@ import type { Segment } from '../../core/chain.ts';
 import { durabilitySchema, type Frozen, logletKindSchema, nodesetSchema } from '../../core/codec/common.ts';
 import { names, nodesetText } from '../../plans/text.ts';
 
-/** Where a loglet keeps its entries, as plans and results show it. */
+/** The kind and the stores of a loglet, as plans and results show it. */
 export const placementSchema = z.strictObject({
   /** Absent for a native loglet. */
   logletKind: logletKindSchema.exactOptional(),
