@@ -43,7 +43,7 @@ interface Shape {
   readonly members: readonly { readonly key: string; readonly label: string }[];
 }
 
-/** What the writer remembers about one depth of nesting. */
+/** The state of the writer at one depth of nesting. */
 interface Level {
   /** The white space before a closing bracket at this depth. */
   readonly margin: string;

@@ -128,7 +128,7 @@ function planStripe(
     : (findVerdict(log, info.logletId)?.copiesWanted ?? 0);
   const record = findCloseRecord(state, log, { ended, register });
   const lost = givenUp(live, { from, end, info });
-  // Without a close record, a new store cannot be told where the segment ends.
+  // Without a close record, a new store cannot learn where the segment ends.
   const canCopy = from < end && record !== undefined && lost !== undefined && info.descriptor !== undefined;
   const stripe = info.stripe?.index;
   const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];

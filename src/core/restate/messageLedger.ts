@@ -12,7 +12,7 @@ export interface LogFloor {
   readonly end: bigint;
 }
 
-/** What the records show about one partition's outbox. */
+/** The state of one partition's outbox, according to the records. */
 interface Outbox {
   readonly floor: LogFloor;
   /** In every cut above the floors, the messages up to this number have been enqueued. */
