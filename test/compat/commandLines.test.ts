@@ -116,11 +116,12 @@ describe('on a native cluster', () => {
 
   test('the watch route streams each new version of a register', async () => {
     const { metaStore } = await operator.json('sandbox status');
-    const { body } = await fetch(`${metaStore.endpoints[0]}/v1/logs/1/watch`);
+    // Keep a reference to the response: Node cancels the unread body of a response that is garbage-collected.
+    const response = await fetch(`${metaStore.endpoints[0]}/v1/logs/1/watch`);
     await operator.run('reconfigure 1 --apply --yes');
     const { version } = (await operator.json('assess', 0, 3)).logs[0];
     let text = '';
-    for await (const bytes of body ?? []) {
+    for await (const bytes of response.body ?? []) {
       text += Buffer.from(bytes).toString();
       if (text.includes(`"version":${version},`) && text.endsWith('\n')) break;
     }
