@@ -14,7 +14,7 @@ import { omitUndefined } from './core/compare.ts';
 import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
 import { nativeOnly } from './engines/config/parse.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
-import { RunsDirectory } from './plans/runs/directory.ts';
+import { playbooksDir, RunsDirectory } from './plans/runs/directory.ts';
 import {
   openLogServerAt,
   ping,
@@ -158,7 +158,7 @@ export async function createApp(
         ...context,
         config,
         of: 'playbooks',
-        stateDir: join(config.stateDir, 'playbooks'),
+        stateDir: playbooksDir(config.stateDir),
       }),
     shippedPlaybooks: fileURLToPath(new URL('../playbooks', import.meta.url)),
     within: async (innerValues, difference, { alone = false } = {}) => {

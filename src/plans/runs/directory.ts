@@ -1,12 +1,11 @@
-import { type FileHandle, open, readdir, readFile, unlink } from 'node:fs/promises';
+import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { DrError } from '../../core/errors.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../../engines/config/config.ts';
 import { makeDirectory, syncDirectory } from '../../system/durableFile.ts';
-import { createFile, diskError, errorCode, orDiskError } from '../../system/files.ts';
+import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../../system/files.ts';
 import type { Clock, Random } from '../../system/ports.ts';
-import { identifySelf, isAlive, type ProcessIdentity } from '../../system/processes.ts';
 import {
   createJournal,
   type JournalRecord,
@@ -15,6 +14,7 @@ import {
   type RunOutcome,
   type RunSummary,
 } from './journal.ts';
+import { acquireLock, currentHolder, type RunLock } from './lock.ts';
 import { decodeJournal, encodeLine, type OpenRun, type RunStore, summarize } from './store.ts';
 
 interface RunsOptions {
@@ -112,7 +112,7 @@ export class RunsDirectory implements RunStore {
       const text = await readFile(this.#journalPath(runId), 'utf8');
       const planJson = await readText(join(this.#runs, runId, 'plan.json'));
       const journal = decodeJournal(text, runId);
-      if (isOfCluster(this.#place.config, journal.head.cluster)) return { ...journal, planJson };
+      if (await this.#isOwn(journal.head)) return { ...journal, planJson };
       throw wrongCluster(journal.head, this.#place.config);
     } catch (cause) {
       if (errorCode(cause) !== 'ENOENT') throw cause;
@@ -125,6 +125,13 @@ export class RunsDirectory implements RunStore {
         cause,
       });
     }
+  }
+
+  async #isOwn({ runId, cluster }: RunHead): Promise<boolean> {
+    const { config } = this.#place;
+    if (isOfCluster(config, cluster)) return true;
+    const successor = await readFile(join(this.#runs, runId, SUCCESSOR), 'utf8').catch(() => undefined);
+    return successor !== undefined && isOfCluster(config, { ...cluster, id: successor.trim() });
   }
 
   #openRun(runId: string, file: JournalFile, lock: RunLock, earlier: readonly JournalRecord[]): OpenRun {
@@ -145,6 +152,43 @@ export class RunsDirectory implements RunStore {
   #journalPath(runId: string): string {
     return join(this.#runs, runId, 'journal.jsonl');
   }
+}
+
+/** The file in a run's directory that holds the id which the run gave to its cluster. */
+const SUCCESSOR = 'successor';
+
+/** The state directory of playbook runs, which have their own lock. */
+export function playbooksDir(stateDir: string): string {
+  return join(stateDir, 'playbooks');
+}
+
+/**
+ * Records that the running command gives its cluster a new id. That run, and the playbook that started it, then belong
+ * to the new cluster too. Other runs of the old cluster do not.
+ */
+export async function handOverRuns(
+  stateDir: string,
+  ids: { readonly from: string; readonly to: string },
+): Promise<void> {
+  for (const dir of [stateDir, playbooksDir(stateDir)]) {
+    const runId = await currentHolder(join(dir, 'lock'));
+    if (runId === undefined) continue;
+    const run = join(dir, 'runs', runId);
+    // Another cluster's playbook may hold the lock, and may not have written its journal yet.
+    const journal = await readFile(join(run, 'journal.jsonl'), 'utf8').catch(() => '');
+    if (journal !== '' && decodeJournal(journal, runId).head.cluster.id === ids.from)
+      await replaceFile(join(run, SUCCESSOR), `${ids.to}\n`);
+  }
+}
+
+/**
+ * Returns an empty string if the file exceeds the maximum string length, so that the run's journal can still be read.
+ */
+async function readText(file: string): Promise<string> {
+  return await readFile(file, 'utf8').catch((error: unknown) => {
+    if (error instanceof RangeError || errorCode(error) === 'ERR_STRING_TOO_LONG') return '';
+    throw error;
+  });
 }
 
 function wrongCluster({ runId, cluster }: RunHead, config: AnyConfig): DrError {
@@ -206,103 +250,4 @@ class JournalFile implements JournalSink {
     await this.#last.catch(() => undefined);
     await this.#file.close();
   }
-}
-
-/**
- * The lock consists of numbered files. The highest-numbered file names the holder, or says that the lock is free.
- *
- *   1. Read the highest number n. If a live process holds it, refuse.
- *   2. Create n+1 exclusively. Of several processes that saw n, one succeeds and the others start again.
- *   3. Check again. If a higher number exists, n was stale, so withdraw and start again.
- *   4. Only then remove the lower numbers. The highest is never removed, so a crash leaves at worst a dead holder.
- *
- * A single file that is deleted on release would not work: two processes that find a dead holder could each delete the
- * other's lock.
- */
-interface Holder {
-  readonly runId: string;
-  readonly process: ProcessIdentity;
-}
-
-interface RunLock {
-  release(): Promise<void>;
-}
-
-async function acquireLock(directory: string, runId: string): Promise<RunLock> {
-  await makeDirectory(directory);
-  const holder: Holder = { runId, process: await identifySelf() };
-  for (;;) {
-    const top = await highest(directory);
-    const held = await livingHolder(directory, top);
-    if (held !== undefined) throw lockedBy(held);
-    const mine = top + 1;
-    if (!(await createFile(pathOf(directory, mine), JSON.stringify(holder)))) continue;
-    if ((await highest(directory)) === mine) {
-      await removeBelow(directory, mine);
-      return { release: () => release(directory, mine) };
-    }
-    await unlink(pathOf(directory, mine));
-  }
-}
-
-/** The run that holds the lock, if its process is alive. */
-async function currentHolder(directory: string): Promise<string | undefined> {
-  // The directory does not exist if the lock was never taken.
-  const top = await highest(directory).catch(() => 0);
-  return (await livingHolder(directory, top).catch(() => undefined))?.runId;
-}
-
-async function release(directory: string, mine: number): Promise<void> {
-  await createFile(pathOf(directory, mine + 1), JSON.stringify({ released: true }));
-  await removeBelow(directory, mine + 1);
-}
-
-async function livingHolder(directory: string, number: number): Promise<Holder | undefined> {
-  if (number === 0) return undefined;
-  try {
-    const holder = JSON.parse(await readFile(pathOf(directory, number), 'utf8')) as Partial<Holder>;
-    if (holder.process === undefined || holder.runId === undefined) return undefined;
-    const whole: Holder = { runId: holder.runId, process: holder.process };
-    return (await isAlive(whole.process)) ? whole : undefined;
-  } catch (error) {
-    // If the file was removed in the meantime, a higher number exists, and the next check will find it.
-    if (errorCode(error) === 'ENOENT' || error instanceof SyntaxError) return undefined;
-    throw error;
-  }
-}
-
-/**
- * Returns an empty string if the file exceeds the maximum string length, so that the run's journal can still be read.
- */
-async function readText(file: string): Promise<string> {
-  return await readFile(file, 'utf8').catch((error: unknown) => {
-    if (error instanceof RangeError || errorCode(error) === 'ERR_STRING_TOO_LONG') return '';
-    throw error;
-  });
-}
-
-async function highest(directory: string): Promise<number> {
-  return Math.max(0, ...(await numbersIn(directory)));
-}
-
-async function removeBelow(directory: string, limit: number): Promise<void> {
-  for (const number of await numbersIn(directory)) {
-    if (number < limit) await unlink(pathOf(directory, number)).catch(() => undefined);
-  }
-}
-
-async function numbersIn(directory: string): Promise<number[]> {
-  return (await readdir(directory)).filter((name) => /^\d{12}$/.test(name)).map(Number);
-}
-
-function pathOf(directory: string, number: number): string {
-  return join(directory, String(number).padStart(12, '0'));
-}
-
-function lockedBy(held: Holder): DrError {
-  return new DrError('E_LOCKED', {
-    message: `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is applying changes to this cluster. Nothing was done.`,
-    hint: `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.`,
-    context: { runId: held.runId, pid: held.process.pid, host: held.process.host },
-  });
 }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Config } from '../../../src/engines/config/config.ts';
-import { RunsDirectory } from '../../../src/plans/runs/directory.ts';
+import { handOverRuns, playbooksDir, RunsDirectory } from '../../../src/plans/runs/directory.ts';
 import { encodeLine, type OpenRun } from '../../../src/plans/runs/store.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 import { identifyProcess, isAlive } from '../../../src/system/processes.ts';
@@ -70,6 +70,35 @@ test('a cluster cannot list, show or resume the runs of another cluster in the s
   await expect(other.show(run.runId)).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
   await expect(other.resume(run.runId)).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
   expect(await store().list()).toMatchObject([{ state: 'interrupted' }]);
+});
+
+test('a run that gives its cluster a new id belongs to the new cluster, together with its playbook', async () => {
+  const playbooks = (id) =>
+    new RunsDirectory({
+      stateDir: playbooksDir(stateDir),
+      config: configOf(id),
+      of: 'playbooks',
+      clock: systemClock,
+      random,
+    });
+  await (await playbooks('c').open(head, '{}')).finish('interrupted');
+  const playbook = await playbooks('c').open(head, '{}');
+  const restore = await store().open(head, '{}');
+  await handOverRuns(stateDir, { from: 'c', to: 'restored' });
+  await restore.finish('done');
+  await playbook.finish('failed');
+  expect(await store('restored').list()).toMatchObject([{ runId: restore.runId, state: 'done' }]);
+  expect(await playbooks('restored').list()).toMatchObject([{ runId: playbook.runId }]);
+  await (await playbooks('restored').resume(playbook.runId)).finish('done');
+  expect(await playbooks('c').list()).toHaveLength(2);
+  expect(await store('another').list()).toEqual([]);
+});
+
+test('does not hand over a running run of another cluster', async () => {
+  const run = await store().open(head, '{}');
+  await handOverRuns(stateDir, { from: 'another', to: 'restored' });
+  await run.finish('done');
+  expect(await store('restored').list()).toEqual([]);
 });
 
 test('refuses a second run while one holds the lock, and names the holder', async () => {

@@ -18,6 +18,7 @@ import { findTail, TAIL_MS } from '../../../engines/restate/tails.ts';
 import { nextByDecision, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { handOverRuns } from '../../../plans/runs/directory.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../plans/steps.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
@@ -40,7 +41,7 @@ interface Restoring extends Loading {
   readonly journal: Journal;
   readonly backups: SetBackups;
   readonly reporter: Reporter;
-  readonly configFile: string;
+  readonly config: { readonly file: string; readonly stateDir: string };
 }
 
 /**
@@ -136,8 +137,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       configUpdated.from({
         name: 'update configuration',
         describe: 'Write the new fingerprint into the configuration file of vlog-dr.',
-        run: ({ configFile }: Restoring) =>
-          replaceFingerprint(configFile, BigInt(plan.cluster.id), BigInt(fingerprint.value)),
+        run: (input: Restoring) => updateConfiguration(input, fingerprint.value),
       }),
     ],
     result: (input) => ({
@@ -232,6 +232,11 @@ async function checkApplication(
   return { messages, ...(await checkInvocations(messaging)) };
 }
 
+async function updateConfiguration({ config, plan }: Restoring, fingerprint: string): Promise<boolean> {
+  await handOverRuns(config.stateDir, { from: plan.cluster.id, to: fingerprint });
+  return await replaceFingerprint(config.file, BigInt(plan.cluster.id), BigInt(fingerprint));
+}
+
 const SNAPSHOTS_AT_A_TIME = 4;
 const RETRYING = { forMs: 30_000, everyMs: 250 };
 
@@ -262,7 +267,7 @@ export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
     const { backups } = setBackupDeps(connection);
     const { reporter, config } = connection;
     const opened = await openSource(backups, plan.source);
-    const input = { ...opened, plan, journal, deps, clock, backups, reporter, configFile: config.file };
+    const input = { ...opened, plan, journal, deps, clock, backups, reporter, config };
     const restored = await runProcedure(restoreSteps(plan), input);
     const isWhole =
       restored.partitions.every(({ writable }) => writable) && !needsAttention(restored.application);
