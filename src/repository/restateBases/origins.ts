@@ -25,6 +25,8 @@ const originSchema = z.strictObject({
 
 export type Origin = Frozen<z.infer<typeof originSchema>>;
 
+type OriginSource = Pick<Repository, 'get' | 'url'>;
+
 function originKey(fingerprint: bigint | string): string {
   return `restate-bases/${fingerprint}/origin.json`;
 }
@@ -39,7 +41,7 @@ export async function writeOrigin(
 }
 
 /** Returns `undefined` for a cluster that was not restored from a repository. */
-export async function readOrigin(repository: Repository, fingerprint: bigint): Promise<Origin | undefined> {
+export async function readOrigin(repository: OriginSource, fingerprint: bigint): Promise<Origin | undefined> {
   const key = originKey(fingerprint);
   const found = await readObject(repository, key, (bytes) => decodeSigned(originSchema, bytes));
   if (found === undefined || found.ok) return found?.value;
@@ -54,15 +56,20 @@ export async function readOrigin(repository: Repository, fingerprint: bigint): P
 export interface Ancestor {
   readonly fingerprint: bigint;
   readonly since: number;
+  readonly replaces?: bigint;
 }
 
 /** Yields a cluster, then the one that it replaced, and so on. */
-export async function* listLineage(repository: Repository, newest: bigint): AsyncIterable<Ancestor> {
+export async function* listLineage(repository: OriginSource, newest: bigint): AsyncIterable<Ancestor> {
   const seen = new Set<bigint>();
   for (let fingerprint = newest; !seen.has(fingerprint); ) {
     seen.add(fingerprint);
     const origin = await readOrigin(repository, fingerprint);
-    yield { fingerprint, since: origin?.restoredAt ?? 0 };
+    yield {
+      fingerprint,
+      since: origin?.restoredAt ?? 0,
+      ...(origin && { replaces: BigInt(origin.replaces) }),
+    };
     if (origin !== undefined) fingerprint = BigInt(origin.replaces);
   }
 }

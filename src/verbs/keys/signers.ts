@@ -3,11 +3,14 @@ import type { Cli, Clusters, Command, Endpoints } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
 import type { AnyConfig, RepositoryConfig } from '../../engines/config/config.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
 import { listOf } from '../../plans/text.ts';
 import type { Repository } from '../../repository/Repository.ts';
+import { listLineage } from '../../repository/restateBases/origins.ts';
 import { type RepositoryKeys, SignedRepository } from '../../repository/signed/SignedRepository.ts';
+import type { Reporter } from '../../system/ports.ts';
 
 export const unusedSchema = z.object({ name: z.string(), problem: z.string() });
 
@@ -51,22 +54,60 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
   const keys = configured === undefined ? { trusted: [] } : await readKeys(configured);
   const { recipients = [] } = configured ?? {};
   const signed = new SignedRepository(raw, keys);
-  return { raw, signed, keys, recipients, prefixes: await listPrefixes(config, raw) };
+  return {
+    raw,
+    signed,
+    keys,
+    recipients,
+    prefixes: await listPrefixes(config, { raw, signed }, app.reporter),
+  };
 }
 
+type Views = Pick<Signers, 'raw' | 'signed'>;
+
 /** Returns only this cluster's prefixes, because other clusters may share the repository and use their own keys. */
-async function listPrefixes(config: AnyConfig, raw: Repository): Promise<string[]> {
+async function listPrefixes(config: AnyConfig, views: Views, reporter: Reporter): Promise<string[]> {
   if (config.driver === 'native') {
     const { id } = config.cluster;
     return ['repository.json', `clusters/${id}/`, `restore-points/${id}/`];
   }
   const { fingerprint } = config.cluster;
-  if (fingerprint !== undefined) return RESTATE_PREFIXES.map((prefix) => `${prefix}${fingerprint}/`);
-  for await (const _ of raw.list('clusters/'))
+  if (fingerprint !== undefined)
+    return (await listFingerprints(fingerprint, views, reporter)).flatMap((one) =>
+      RESTATE_PREFIXES.map((prefix) => `${prefix}${one}/`),
+    );
+  for await (const _ of views.raw.list('clusters/'))
     throw usageError(
       "Other clusters use this repository. Add this cluster's `fingerprint` under `cluster` in the configuration.",
     );
   return RESTATE_PREFIXES;
+}
+
+/**
+ * Lists the fingerprints of a cluster and of the clusters that restores have replaced with it, whose backups can still
+ * be restored. Unsigned origins are followed too, because they may predate signing. An origin makes no object trusted.
+ */
+async function listFingerprints(
+  newest: bigint,
+  { raw, signed }: Views,
+  reporter: Reporter,
+): Promise<bigint[]> {
+  const origins = {
+    url: raw.url,
+    get: async (key: string) => (await signed.get(key)) ?? (await raw.get(key)),
+  };
+  const fingerprints = new Set([newest]);
+  try {
+    for await (const { replaces } of listLineage(origins, newest))
+      if (replaces !== undefined) fingerprints.add(replaces);
+  } catch (error) {
+    // Damage must not prevent revoking a stolen key.
+    if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
+    reporter.warn(
+      `${error.context?.key} is damaged, so the backups from before that restore are not included. To include them, run the command again with the earlier \`cluster.fingerprint\`.`,
+    );
+  }
+  return [...fingerprints];
 }
 
 const RESTATE_PREFIXES = ['restate/', 'restate-bases/', 'restate-records/', 'restore-points/'];
