@@ -57,7 +57,7 @@ describeWith('s3', 'without any copy of a volume', () => {
     const { stdout } = await cli.must(0, 'restore', '--to', 'p', '--apply', '--yes', '--json');
     expect(validated('restore', stdout)).toMatchObject({ verdict: 'proven', configUpdated: true });
     const { runs } = JSON.parse((await cli.must(0, 'runs', 'list', '--json')).stdout);
-    expect(runs).toMatchObject([{ command: 'restore', state: 'done' }]);
+    expect(runs).toMatchObject([{ command: 'restore-cluster', state: 'done' }]);
     await sandbox.check({ restorePoint: { at: point.at, until } });
     expect(await sandbox.panics()).toEqual([]);
   });
