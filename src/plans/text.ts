@@ -25,7 +25,7 @@ export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INF
 
 /** `s1, s2, s3`; `nobody` for none. */
 export function names(servers: readonly string[]): string {
-  return servers.length === 0 ? 'nobody' : servers.join(', ');
+  return servers.length === 0 ? 'none' : servers.join(', ');
 }
 
 /** `s1+s2, or s3`: any one of these sets would do. */
@@ -108,14 +108,15 @@ export function titleOf(plan: DecidedPlan, what: string): string {
 }
 
 /** The end of a plan's text: why it cannot be applied as it is, and what will be done. */
-export function endingText(plan: DecidedPlan): string[] {
+export function endingText(plan: DecidedPlan, { hasUnresolved = false } = {}): string[] {
   const missing = consentFlags(missingFlags(plan));
   const isRefused = plan.decision === 'refuse' && missing.length > 0;
+  const idle = hasUnresolved ? 'This command cannot resolve the problems above.' : 'No action is needed.';
   return listOf(
     ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
     missing.length > 0 && `Requires: ${missing.join(' ')}`,
     ...actionsText(plan),
-    ...(plan.decision === 'nothing to do' ? ['', 'No action is needed.'] : []),
+    ...(plan.decision === 'nothing to do' ? ['', idle] : []),
     ...(isRefused ? ['', 'Bring back the servers listed above, or accept the risk.'] : []),
   );
 }

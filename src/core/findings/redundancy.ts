@@ -41,6 +41,7 @@ export interface Redundancy extends Ended {
   readonly laterCopies: readonly NodesetMember[];
   /**
    * The number of complete copies still missing afterwards, because their servers are awaited or no copy can be made.
+   * A segment that is read from the repository needs none.
    */
   readonly short: number;
 }
@@ -145,7 +146,9 @@ function planStripe(
     ...awaited.filter((member) => info.laterCopies?.includes(member)),
     ...newCopies,
   ].sort(byServer);
-  const short = Math.max(0, wanted - retained.length - newCopies.length);
+  const short = isArchived(info, { from, to: end })
+    ? 0
+    : Math.max(0, wanted - retained.length - newCopies.length);
   return {
     ...ended,
     from,
@@ -157,6 +160,11 @@ function planStripe(
     short,
     ...(record && { record }),
   };
+}
+
+/** Reports whether readers get all of these positions from the repository, apart from those that were given up. */
+function isArchived({ archive, lost = [] }: LogletInfo, span: Span): boolean {
+  return archive !== undefined && without(span, [...archive.spans, ...lost]).length === 0;
 }
 
 function byServer(a: NodesetMember, b: NodesetMember): number {

@@ -15,6 +15,7 @@ import {
   type FenceResult,
   fencedText,
   fenceText,
+  hasUnresolved,
   serversStepSchema,
 } from './plan.ts';
 
@@ -102,14 +103,8 @@ export const fenceKind: PlanKind<FencePlan> = {
   },
 };
 
-/**
- * Two cases need the operator's attention. A server that could not be fenced may still return and obey the old control
- * plane, and entries that are not in the log need to be reviewed.
- */
 function chooseExit(plan: FencePlan): ExitCode {
-  const isOpen = plan.servers.some((server) => server.state === 'silent' || server.state === 'other cluster');
-  const holdsMore = plan.quarantine.some((loglet) => loglet.entries !== undefined);
-  return isOpen || holdsMore || plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
+  return hasUnresolved(plan) || plan.decision === 'refuse' ? EXIT.attention : EXIT.done;
 }
 
 export const planFence = planner(draftFence, fenceSteps);

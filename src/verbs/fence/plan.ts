@@ -216,6 +216,15 @@ function whyOutside(
     : undefined;
 }
 
+/**
+ * Two cases need the operator's attention. A server that could not be fenced may still return and obey the old control
+ * plane, and entries that are not in the log need to be reviewed.
+ */
+export function hasUnresolved({ servers, quarantine }: FencePlan): boolean {
+  const isOpen = servers.some(({ state }) => state === 'silent' || state === 'other cluster');
+  return isOpen || quarantine.some(({ entries }) => entries !== undefined);
+}
+
 /** Formats a fence plan for the operator to review. */
 export function fenceText(plan: FencePlan): string {
   return [
@@ -225,7 +234,7 @@ export function fenceText(plan: FencePlan): string {
     ...plan.servers
       .filter((server) => server.state === 'not admitted' && server.detail === undefined)
       .map((server) => `${server.id} has a new store. Admit it with \`vlog-dr admit ${server.id} --apply\`.`),
-    ...endingText(plan),
+    ...endingText(plan, { hasUnresolved: hasUnresolved(plan) }),
   ].join('\n');
 }
 

@@ -226,7 +226,7 @@ export function repairText(plan: RepairPlan): string {
     ),
     ...leftText(plan.left),
     ...silentText(plan),
-    ...endingText(plan),
+    ...endingText(plan, { hasUnresolved: plan.left.length > 0 }),
   ].join('\n');
 }
 
@@ -264,7 +264,8 @@ function leftText(left: RepairPlan['left']): string[] {
       return `  WARN ${first?.server} has no complete copies of segments of ${logsText(logs)}: ${first?.because}.`;
     const indices = group.slice(0, 6).map((one) => String(one.index));
     const shown = group.length > indices.length ? `${names(indices)}, …` : names(indices);
-    return `  WARN ${first?.server} has no complete copy of segment ${shown} of log ${first?.logId}: ${first?.because}.`;
+    const copies = group.length === 1 ? 'copy of segment' : 'copies of segments';
+    return `  WARN ${first?.server} has no complete ${copies} ${shown} of log ${first?.logId}: ${first?.because}.`;
   });
 }
 
