@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import { PARTITIONS } from '../../../src/core/restate/values.ts';
-import { decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
+import { NODES, PARTITIONS } from '../../../src/core/restate/values.ts';
+import { decodeNodes, decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
 import { LocalNodeControl, METADATA_DIRECTORY } from '../../../src/engines/restate/local.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import { freePorts } from '../../../src/system/network.ts';
@@ -86,6 +86,11 @@ async function readRanges() {
   return table.ok ? table.value.partitions : table.problem;
 }
 
+async function readFeatures() {
+  const nodes = decodeNodes((await cluster.registers.get(NODES))?.bytes ?? new Uint8Array());
+  return nodes.ok ? nodes.value.features : nodes.problem;
+}
+
 beforeAll(async () => {
   const config = {
     driver: 'restate',
@@ -116,6 +121,7 @@ test('a rebuild without a backup keeps the key ranges and idempotency keys, and 
   const keys = [...'abcdefgh'];
   const before = await Promise.all(keys.map(call));
   const ranges = await readRanges();
+  const features = await readFeatures();
   const order = await post(`${ingress}/order/o1/run/send`, { transfer: {}, waitFor: 'promise' });
   await eventually('the workflow', async () => (await post(`${ingress}/order/o1/status`)).value !== null);
   await eventually(
@@ -132,10 +138,12 @@ test('a rebuild without a backup keeps the key ranges and idempotency keys, and 
   const { invocationId: id } = order.value as { invocationId: string };
   expect(result).toMatchObject({
     guessedFeatures: ['controlled-idempotent-sharding'],
-    features: 'corrected',
+    // Restate 1.8 ignores the setting that disables this feature, so the guess is right there.
+    features: features.includes('controlled-idempotent-sharding') ? 'confirmed' : 'corrected',
     stuckInvocations: [{ id, target: 'order/o1/run', command: `restate invocations kill ${id}` }],
   });
   expect(await readRanges()).toEqual(ranges);
+  expect(await readFeatures()).toEqual(features);
   await register();
   // An invocation's id contains its partition key, so a call that ran again would have another id.
   expect(await Promise.all(keys.map(call))).toEqual(before);
