@@ -86,7 +86,7 @@ function nobodyAnswers(question: Question): DrError {
 function takes({ kind, choices, word, secret }: Question): string {
   if (kind === 'typed') return secret ?? `"${word}"`;
   if (choices === undefined) return 'a text';
-  return choices.length === 0 ? 'nothing now' : choices.map((choice) => choice.value).join(', ');
+  return choices.length === 0 ? 'nothing now' : choices.map((choice) => choice.value).join(' or ');
 }
 
 /** The key of an answer in an answers file: `rebuild`, `rebuild.apply`, `rebuild.accept-loss.1`, `retire.s1.destroyed`. */
