@@ -6,7 +6,14 @@ import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { DrError, messageOf, PortError } from '../core/errors.ts';
 import { mapAhead } from '../system/concurrency.ts';
-import { createFile, fileFailure, isFileError, makeDirectory, replaceFile } from '../system/durableFile.ts';
+import {
+  createFile,
+  exists,
+  fileFailure,
+  isFileError,
+  makeDirectory,
+  replaceFile,
+} from '../system/durableFile.ts';
 import {
   isRepositoryKey,
   type ObjectPart,
@@ -189,6 +196,8 @@ export async function openFileRepository(
 }
 
 async function holdsSomething(dir: string): Promise<boolean> {
+  // Looking up one name is several times as fast as reading the directory, and most calls need this check.
+  if (await exists(join(dir, TEMPORARY))) return true;
   return ((await readdir(dir).catch(() => undefined)) ?? []).length > 0;
 }
 

@@ -2,16 +2,19 @@ import { z } from 'zod';
 import { UNTIL_FIRST_PROBLEM } from './common.ts';
 
 /**
- * Caches the values of recently used keys, up to twice the requested number. The older half is evicted at once, because
- * tracking the single oldest key would cost more than it saves.
+ * Caches the values of recently used keys, up to twice the requested number of keys or of characters in them. The older
+ * half is evicted at once, because tracking the single oldest key would cost more than it saves.
  */
 class Remembered<T extends object> {
   readonly #keys: number;
+  readonly #chars: number;
+  #recentChars = 0;
   #recent = new Map<string, T>();
   #before = new Map<string, T>();
 
-  constructor(keys: number) {
+  constructor(keys: number, chars = Number.POSITIVE_INFINITY) {
     this.#keys = keys;
+    this.#chars = chars;
   }
 
   get(key: string): T | undefined {
@@ -23,9 +26,13 @@ class Remembered<T extends object> {
   }
 
   set(key: string, value: T): void {
-    if (this.#recent.size >= this.#keys && !this.#recent.has(key)) {
-      this.#before = this.#recent;
-      this.#recent = new Map();
+    if (!this.#recent.has(key)) {
+      if (this.#recent.size >= this.#keys || this.#recentChars >= this.#chars) {
+        this.#before = this.#recent;
+        this.#recent = new Map();
+        this.#recentChars = 0;
+      }
+      this.#recentChars += key.length;
     }
     this.#recent.set(key, value);
   }
@@ -37,13 +44,14 @@ const inUse = new WeakMap<z.ZodType, { uses: number; schema: z.ZodType }>();
 
 /**
  * Returns the schema to parse with. A frequently used schema is replaced by its compiled form, which is several times
- * as fast.
+ * as fast. A caller that parses a large value can count it as several `uses`.
  */
-export function compiled<T>(schema: z.ZodType<T>): z.ZodType<T> {
+export function compiled<T>(schema: z.ZodType<T>, uses = 1): z.ZodType<T> {
   const used = inUse.get(schema) ?? { uses: 0, schema };
-  if (used.uses === 0) inUse.set(schema, used);
-  used.uses += 1;
-  if (used.uses === USES_BEFORE_COMPILING) used.schema = z.compile(schema);
+  if (used.uses >= USES_BEFORE_COMPILING) return used.schema as z.ZodType<T>;
+  inUse.set(schema, used);
+  used.uses += uses;
+  if (used.uses >= USES_BEFORE_COMPILING) used.schema = z.compile(schema);
   return used.schema as z.ZodType<T>;
 }
 
@@ -142,7 +150,10 @@ export function says(json: unknown, value: unknown): boolean {
 
 type Members = Readonly<Record<string, unknown>>;
 
-const REMEMBERED = 16;
+/** A recovery works on hundreds of logs at a time, so their texts alternate. */
+const REMEMBERED = 2_048;
+/** Long texts are limited by their total length instead. */
+const LONGEST_TEXTS_REMEMBERED = 16;
 /** The length of the longest cached text, in characters. For longer texts, the time saved is not worth the memory. */
 const LONGEST = 256 * 1024;
 
@@ -156,7 +167,7 @@ export class SameText<T extends object> {
   readonly #longest: number;
 
   constructor({ texts = REMEMBERED, longest = LONGEST } = {}) {
-    this.#values = new Remembered<T>(texts);
+    this.#values = new Remembered<T>(texts, LONGEST_TEXTS_REMEMBERED * longest);
     this.#longest = longest;
   }
 

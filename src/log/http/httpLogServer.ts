@@ -22,7 +22,6 @@ import { decodeFrame, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
   BATCH_CALLS,
-  JSON_CALLS,
   type JsonCall,
   type JsonReply,
   LOGLETS_PER_CALL,
@@ -33,6 +32,7 @@ import { BatchedCalls } from './batchedCalls.ts';
 import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
 import { Inventories } from './inventories.ts';
+import { replySchema } from './sharedReplies.ts';
 import {
   answerAlike,
   assertAnswered,
@@ -308,9 +308,8 @@ export class HttpLogServer implements LogServer {
   async #json<Name extends JsonCall>(name: Name, body: object): Promise<Answer<JsonReply<Name>>> {
     const subject = `${this.serverId} ${name}`;
     const call = { subject, path: `/v1/${name}`, body: toJson(body), changes: !READS.has(name) };
-    const schema = JSON_CALLS[name].reply as unknown as z.ZodType<JsonReply<Name>>;
     const reply = await (this.#batches.get(name)?.ask(call, call.body) ?? this.#transport.ask(call));
-    return answerAlike(call, schema, assertAnswered(call, reply));
+    return answerAlike(call, replySchema(name), assertAnswered(call, reply));
   }
 
   /** Asks about any number of loglets, in requests of at most `LOGLETS_PER_CALL` each. */

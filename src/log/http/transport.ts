@@ -228,9 +228,13 @@ export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
   return decodeText(call, schema, reply.body.toString());
 }
 
+/** Roughly the length of the state of one loglet. A response can hold a thousand. */
+const CHARS_PER_USE = 2_048;
+
 export function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
   try {
-    return compiled(schema).parse(JSON.parse(upgradeDamageLists(text)));
+    const uses = Math.ceil(text.length / CHARS_PER_USE);
+    return compiled(schema, uses).parse(JSON.parse(upgradeDamageLists(text)));
   } catch (error) {
     throw broken(call, describeError(error));
   }

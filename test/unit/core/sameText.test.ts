@@ -28,11 +28,12 @@ test('does not cache a failure to decode', () => {
 
 test('caches only recent texts, and no large ones', () => {
   const { take, decoded } = counted();
-  for (let text = 0; text <= 32; text += 1) take(String(text));
+  const long = (number) => String(number).padEnd(256 * 1024);
+  for (let text = 0; text <= 32; text += 1) take(long(text));
   expect(decoded()).toBe(33);
-  for (let text = 17; text <= 32; text += 1) take(String(text));
+  for (let text = 17; text <= 32; text += 1) take(long(text));
   expect(decoded()).toBe(33);
-  take('0');
+  take(long(0));
   expect(decoded()).toBe(34);
   const large = 'x'.repeat(256 * 1024 + 1);
   take(large);
@@ -40,10 +41,20 @@ test('caches only recent texts, and no large ones', () => {
   expect(decoded()).toBe(36);
 });
 
+test('caches the short texts of a thousand logs, and limits their number', () => {
+  const { take, decoded } = counted();
+  for (let pass = 0; pass < 2; pass += 1)
+    for (let log = 0; log < 1_000; log += 1) take(String(log).padEnd(2_000));
+  expect(decoded()).toBe(1_000);
+  const first = take('first');
+  for (let text = 0; text < 5_000; text += 1) take(String(text));
+  expect(take('first')).not.toBe(first);
+});
+
 test('keeps a frequently used text, however many others are decoded', () => {
   const { take } = counted();
   const first = take('often');
-  for (let text = 0; text < 100; text += 1) {
+  for (let text = 0; text < 10_000; text += 1) {
     take(String(text));
     expect(take('often')).toBe(first);
   }
