@@ -5,6 +5,7 @@ import type { SandboxStatus } from '../src/lab/sandbox/results.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';
 import type { Benchmark, Line, Outcome, Setting } from './harness/benchmark.ts';
+import { listCores, pin } from './harness/cores.ts';
 import { type Measured, statisticsOf } from './harness/measure.ts';
 import { listDescendants, readCpuMs, readPeakMegabytes } from './harness/processUsage.ts';
 import { vlogDr } from './harness/programs.ts';
@@ -32,11 +33,13 @@ interface Running {
   readonly follower: RestateFollower;
   readonly nodePids: readonly number[];
   readonly s3Pids: readonly number[];
+  /** The service and the callers. */
+  readonly applicationPids: readonly number[];
 }
 
 /**
  * Measures the record archive of a three-node Restate cluster: the archive's lag, its effect on call latency, and the
- * follower's memory use. The nodes, the service, the callers, the follower and the S3 server share this machine.
+ * follower's memory use. The nodes, the service, the callers, the follower and the S3 server run on this machine.
  */
 export const restateArchive: Benchmark = {
   name: 'restate-archive',
@@ -61,19 +64,47 @@ export const restateArchive: Benchmark = {
       () => true,
     );
     const follower = await RestateFollower.start(setting, config);
-    const running = { calls, follower, s3Pids, nodePids: logServers.flatMap(({ pid }) => pid ?? []) };
-    const lag = await measureLag(setting, running);
-    const latency = await measureLatency(setting, running, Math.round(UTILIZATION * lag.rate));
+    const nodePids = logServers.flatMap(({ pid }) => pid ?? []);
+    const applicationPids = [process.pid, restate?.counters.pid].filter((pid) => typeof pid === 'number');
+    const running = { calls, follower, s3Pids, nodePids, applicationPids };
+    const loads = [await measureApart(setting, running), await measureLoad(setting, running, 'shared cores')];
     const steady = await describeMemory('under load', follower);
     await follower.stop();
     const backlog = await measureBacklog(setting, calls, config);
     return {
-      lines: [lag.line, ...latency.lines, steady, backlog],
-      notes: [lag.note, ...(latency.notes ?? [])],
+      lines: [...loads.flatMap(({ lines }) => lines), steady, backlog],
+      notes: loads.flatMap(({ notes = [] }) => notes),
       missing,
     };
   },
 };
+
+/**
+ * Gives the follower and the S3 server one core, and the cluster the others. In production they run on other machines
+ * than the nodes, and slow the calls down only through their requests. Here they still share the disk.
+ */
+async function measureApart(setting: Setting, running: Running): Promise<Outcome> {
+  const cores = listCores();
+  if (cores.length < 2) return { lines: [], notes: ['Separate cores need a machine with at least two.'] };
+  const archive = [running.follower.pid, ...running.s3Pids];
+  const cluster = [...running.nodePids, ...running.applicationPids];
+  pin(archive, cores.slice(0, 1));
+  pin(cluster, cores.slice(1));
+  try {
+    return await measureLoad(setting, running, 'separate cores');
+  } finally {
+    pin([...archive, ...cluster], cores);
+  }
+}
+
+async function measureLoad(setting: Setting, running: Running, layout: string): Promise<Outcome> {
+  const lag = await measureLag(setting, running);
+  const { lines, notes = [] } = await measureLatency(setting, running, Math.round(UTILIZATION * lag.rate));
+  return {
+    lines: [lag.line, ...lines].map((line) => ({ ...line, what: `${layout}: ${line.what}` })),
+    notes: [`On ${layout}: ${[lag.note, ...notes].join(' ')}`],
+  };
+}
 
 async function measureLag(
   { say }: Setting,

@@ -65,6 +65,10 @@ export const restateRestore: Benchmark = {
     return {
       lines: [
         { ...answered, goal: { says: `≤ ${GOAL} ×`, met: answered.ratio <= GOAL } },
+        await compare(
+          'the same, not counting the step that verifies and copies',
+          (round) => round.answeredMs - measureCopy(round),
+        ),
         await compare('until the command ends', ({ restore }) => restore.ms),
       ],
       notes: [`The restore used at most ${Math.round(residentMb)} MB of memory.`],
@@ -197,10 +201,19 @@ async function emptyDestination(s3: S3Peer): Promise<void> {
   await destination.close();
 }
 
+function listSteps({ stdout }: Ran): StepReport[] {
+  return (JSON.parse(stdout) as { steps: StepReport[] }).steps;
+}
+
+function measureCopy({ restore }: Round): number {
+  const copy = listSteps(restore).find(({ step }) => step === 'copy snapshots');
+  if (copy?.finishedAt === undefined) throw new Error('the restore copied no snapshots');
+  return copy.finishedAt - copy.startedAt;
+}
+
 function describeRound({ restore, answeredMs, downloadMs, startMs }: Round): string {
   const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
-  const { steps } = JSON.parse(restore.stdout) as { steps: StepReport[] };
-  const slow = steps.flatMap(({ step, startedAt = 0, finishedAt = 0 }) =>
+  const slow = listSteps(restore).flatMap(({ step, startedAt = 0, finishedAt = 0 }) =>
     finishedAt - startedAt >= 100 ? [`${step} ${seconds(finishedAt - startedAt)}`] : [],
   );
   return `answered after ${seconds(answeredMs)}, ended after ${seconds(restore.ms)} (${slow.join(', ')}); download ${seconds(downloadMs)}, start ${seconds(startMs)}`;
