@@ -173,7 +173,8 @@ export function scenarioOf(
     busy: profile.changes?.busy === true && rng.chance(0.6),
     caches: rng.chance(0.3),
     returns: profile.changes?.returns === true && rng.chance(0.5),
-    ...(disaster !== 'none' && rng.chance(0.65) && { strike: strikeOf(rng, segments) }),
+    ...(disaster !== 'none' &&
+      rng.chance(0.65) && { strike: strikeOf(rng, segments, profile.changes?.worst) }),
     silence: rng.pick(profile.changes?.worst ? CLOSE : ANY),
     worst: profile.changes?.worst ?? false,
     lateWipes: rng.between(0, profile.changes?.lateWipes ?? 0),
