@@ -1,5 +1,6 @@
-/** The lag that the pacer aims to stay below. The rest of a second is left for rounds that are unexpectedly slow. */
-const TARGET_LAG_MS = 800;
+const TARGET_LAG_MS = 900;
+/** The duration of rounds varies widely under load, so the next one may be this much slower than the slowest recent one. */
+const SLOWDOWN = 2;
 const INTERVAL_MS = { least: 250, most: 700 } as const;
 const REMEMBERED_ROUNDS = 16;
 
@@ -13,7 +14,7 @@ export class RoundPacer {
   /** Returns how long to wait after a round that took this long. */
   pauseAfter(durationMs: number): number {
     this.#durations = [...this.#durations, durationMs].slice(-REMEMBERED_ROUNDS);
-    const allowed = TARGET_LAG_MS - Math.max(...this.#durations);
+    const allowed = TARGET_LAG_MS - SLOWDOWN * Math.max(...this.#durations);
     const interval = Math.min(INTERVAL_MS.most, Math.max(INTERVAL_MS.least, allowed));
     return Math.max(0, interval - Math.max(0, durationMs));
   }

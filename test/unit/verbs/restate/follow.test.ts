@@ -95,7 +95,15 @@ test('polls the metadata store at once when the nodes report other versions, and
 test('the rounds of the archive become more frequent while they are slow', () => {
   const pacer = new RoundPacer();
   expect([20, 300, 20, 900, 20].map((durationMs) => pacer.pauseAfter(durationMs))).toEqual([
-    680, 200, 480, 0, 230,
+    680, 0, 280, 0, 230,
   ]);
   expect(Array.from({ length: 15 }, () => pacer.pauseAfter(20)).at(-1)).toBe(680);
 });
+
+test.each([20, 100, 200, 300])(
+  'after rounds of %i ms, a round that takes twice as long keeps the lag below a second',
+  (usualMs) => {
+    const lagMs = usualMs + new RoundPacer().pauseAfter(usualMs) + 2 * usualMs;
+    expect(lagMs).toBeLessThan(1_000);
+  },
+);
