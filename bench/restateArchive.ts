@@ -16,8 +16,11 @@ import { s3Missing, startS3 } from './harness/s3Peer.ts';
 const GOAL = { lagMs: 1_000, latency: 1.05, megabytes: 300, callsPerSecond: 1_000 };
 const WARM_UP_MS = 8_000;
 const LAG_MS = 30_000;
-/** Latency is compared at this fraction of the sustained rate, because latency at saturation measures only queueing. */
-const UTILIZATION = 0.5;
+/**
+ * Latency is compared at these fractions of the sustained rate. Restate batches its work under load, so the nodes
+ * use most of their CPU at half that rate already, and calls then spend most of their time in queues.
+ */
+const UTILIZATIONS = [0.5, 0.1];
 const PAIRS = 16;
 const INTERVAL_MS = 2_000;
 /** After a pause, the follower needs this long to archive the records of the pause. That work is not steady state. */
@@ -99,10 +102,15 @@ async function measureApart(setting: Setting, running: Running): Promise<Outcome
 
 async function measureLoad(setting: Setting, running: Running, layout: string): Promise<Outcome> {
   const lag = await measureLag(setting, running);
-  const { lines, notes = [] } = await measureLatency(setting, running, Math.round(UTILIZATION * lag.rate));
+  const [lines, notes] = [[lag.line], [lag.note]];
+  for (const utilization of UTILIZATIONS) {
+    const latency = await measureLatency(setting, running, Math.ceil(utilization * lag.rate));
+    lines.push(...latency.lines);
+    notes.push(...(latency.notes ?? []));
+  }
   return {
-    lines: [lag.line, ...lines].map((line) => ({ ...line, what: `${layout}: ${line.what}` })),
-    notes: [`On ${layout}: ${[lag.note, ...notes].join(' ')}`],
+    lines: lines.map((line) => ({ ...line, what: `${layout}: ${line.what}` })),
+    notes: [`On ${layout}: ${notes.join(' ')}`],
   };
 }
 
@@ -178,7 +186,7 @@ async function measureLatency({ say }: Setting, running: Running, rate: number):
       ...(running.s3Pids.length > 0 ? [await compareCpu('CPU of the S3 server', 's3')] : []),
     ],
     notes: [
-      `The middle half of the ${PAIRS} latency ratios lies between ${sorted[PAIRS / 4]} and ${sorted.at(-1 - PAIRS / 4)}. The calls' p99 is ${ours.p99.toFixed(1)} ms, and ${measured.p99.toFixed(1)} ms with the follower paused.`,
+      `At ${rate} calls/s, the middle half of the ${PAIRS} latency ratios lies between ${sorted[PAIRS / 4]} and ${sorted.at(-1 - PAIRS / 4)}. The calls' p99 is ${ours.p99.toFixed(1)} ms, and ${measured.p99.toFixed(1)} ms with the follower paused.`,
     ],
   };
 }
