@@ -19,6 +19,14 @@ export class MemoryZooKeeper implements Session {
     this.#znodes = new Map();
   }
 
+  /** Copies the data, and returns a function that puts the copy back. */
+  takeCopy(): () => void {
+    const copy = new Map(this.#znodes);
+    return () => {
+      this.#znodes = new Map(copy);
+    };
+  }
+
   async get(path: string): ReturnType<Session['get']> {
     await this.sync();
     const znode = this.#znodes.get(path);

@@ -1,9 +1,11 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
+import { largest } from '../../../core/compare.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
+import { findRolledBackTail } from '../../../core/rollback.ts';
 import { endAfterLoss, inferTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
 import { logContext } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
@@ -51,7 +53,7 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
         },
       sealed.from({
         name: 'seal',
-        describe: `Seal loglet ${plan.logletId} on ${answering.join(', ')}, so that it accepts no more appends.`,
+        describe: `Seal loglet ${plan.logletId} on ${answering.join(', ') || 'any server that returns'}, so that it accepts no more appends.`,
         run: seal,
       }),
       isLossAccepted(plan) && {
@@ -63,7 +65,7 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
       isLast &&
         completed.from({
           name: 'complete',
-          describe: `Copy missing entries to each of these servers, up to the tail (currently ${plan.tail}).`,
+          describe: `Copy missing entries to each server that has a copy, up to the tail (currently ${plan.tail}).`,
           run: completeTail,
         }),
     ],
@@ -97,7 +99,7 @@ async function observeAgain({ cluster, plan }: Applying<SealPlan>): Promise<Seal
 
 async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const { cluster, plan } = input;
-  const { chain, segment, place } = await observeAgain(input);
+  const { chain, segment, place, backedUp } = await observeAgain(input);
   if (isLossAccepted(plan) && segment.loss === undefined) await assertNotAlive(cluster, segment.nodeset);
   const { copies } = await openLoglet(segment, cluster.logServers).seal(chain.generation);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
@@ -108,14 +110,24 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   // The chain records the loss, so any client that continues the log starts there, even if the unreachable servers have
   // returned by then.
   if (segment.loss !== undefined) return { ...base, tail: segment.loss.from };
-  if (inferred.kind === 'tail') return { ...base, tail: inferred.tail, committed: inferred.committed };
-  if (!isLossAccepted(plan))
+  const known = [plan.backedUp ?? 0n, backedUp === 'unknown' ? 0n : backedUp].reduce(
+    largest,
+    chain.trimPoint,
+  );
+  if (inferred.kind === 'tail') {
+    if (findRolledBackTail(segment, answers, known) === undefined)
+      return { ...base, tail: inferred.tail, committed: inferred.committed };
+    if (!isLossAccepted(plan))
+      throw new DrError('E_PLAN_OUT_OF_DATE', {
+        message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed at ${inferred.tail}, but entries up to ${known} were committed. No entry and no register was changed.`,
+      });
+  } else if (!isLossAccepted(plan))
     throw new DrError('E_UNSEALABLE', {
       message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not a seal quorum, so some acknowledged entries may exist only on the unreachable servers. No entry and no register was changed. To resolve this, bring back any of these: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
     });
   assertNoNewLoss(plan, whole);
-  const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);
+  const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), known);
   return { ...base, tail: lossFrom, lossFrom };
 }
 
@@ -170,7 +182,7 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
   summary: sealSummary,
   isClean,
   text: sealText,
-  exitCode: (plan) => (plan.sealable ? exitByDecision(plan) : EXIT.attention),
+  exitCode: (plan) => (plan.sealable && !isLossAccepted(plan) ? exitByDecision(plan) : EXIT.attention),
   refuseUnlessApplicable,
   apply: async (plan, { cluster, journal }) => {
     const result = await applySeal({ cluster, plan, journal });

@@ -6,6 +6,7 @@ import type { Observation } from '../../../core/evidence.ts';
 import { FIRST_GENERATION, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
+import { readBackedUpEnd } from '../../../engines/native/backedUp.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { currentRegister } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
@@ -27,6 +28,7 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
   const metaStore = await provenWritable(cluster, request.logId);
   const found = await chainFor(cluster, request, metaStore.writable);
   const target = await findTarget(cluster, request, found.chain);
+  const backedUp = await readBackedUpEnd(cluster, request.logId, target.segment.logletId);
   const { replies } = await storesOf(target.segment, cluster.logServers).states();
   const members = replies.map((reply): SealState['members'][number] => {
     const id = reply.serverId;
@@ -41,7 +43,7 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
     found.chain,
     candidates.filter(({ storeId }) => !found.chain.retired.includes(storeId)),
   );
-  return { ...found, ...target, metaStore, members, canGoOn };
+  return { ...found, ...target, metaStore, members, canGoOn, backedUp };
 }
 
 async function provenWritable(cluster: Cluster, logId: LogId): Promise<SealState['metaStore']> {

@@ -11,16 +11,17 @@ import {
   serverIdSchema,
   versionSchema,
 } from '../../../core/codec/common.ts';
-import { smallest } from '../../../core/compare.ts';
+import { largest, smallest } from '../../../core/compare.ts';
 import { describeDurability, describeRule } from '../../../core/durability.ts';
 import { logServerRules } from '../../../core/ensemble.ts';
-import type { ClusterId, LogId } from '../../../core/ids.ts';
+import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
 import {
   isSealQuorum,
   lossesUntilUnsealable,
   quorumSystem,
   setsThatWouldSeal,
 } from '../../../core/quorum.ts';
+import { findRolledBackTail } from '../../../core/rollback.ts';
 import {
   committedLowerBound,
   contradictionText,
@@ -76,6 +77,8 @@ export const sealPlanSchema = z.strictObject({
    */
   tail: positionSchema,
   committed: positionSchema,
+  /** The end of the loglet's entries in the repository, if it holds any. The log never continues below it. */
+  backedUp: positionSchema.exactOptional(),
 });
 
 export type SealPlan = Frozen<z.infer<typeof sealPlanSchema>>;
@@ -110,6 +113,8 @@ export interface SealState extends Pick<SealPlan, 'place' | 'metaStore' | 'membe
   readonly segment: Segment;
   /** Whether the reachable servers can host the next loglet. */
   readonly canGoOn: boolean;
+  /** The end of the loglet's entries in the repository. It is `unknown` if the repository cannot be read. */
+  readonly backedUp: Position | 'unknown';
   /** The facts about the chain itself that could not be proven. */
   readonly doubts: readonly string[];
 }
@@ -158,6 +163,7 @@ export function draftSeal({ cluster, state, consent }: SealPlanInput): Draft<Sea
     wouldSettle: analysis.wouldSettle,
     tail: analysis.tail,
     committed: analysis.committed,
+    ...(analysis.backedUp > 0n && { backedUp: analysis.backedUp }),
   };
 }
 
@@ -165,9 +171,13 @@ interface Analysis extends Pick<SealPlan, 'sealable' | 'wouldSettle' | 'tail' | 
   readonly answers: readonly TailAnswer[];
   readonly losses: number | undefined;
   readonly contradiction: string | undefined;
+  readonly backedUp: Position;
+  /** The tail that the stores report, if it is below a position that was backed up or trimmed. */
+  readonly rolledBackTo: Position | undefined;
 }
 
-function analyze({ chain, segment, members }: SealState): Analysis {
+function analyze(state: SealState): Analysis {
+  const { chain, segment, place, members } = state;
   const answers = members.flatMap(({ id, localTail, knownCommitted, tailAtSeal }) =>
     localTail === undefined || knownCommitted === undefined
       ? []
@@ -177,14 +187,19 @@ function analyze({ chain, segment, members }: SealState): Analysis {
   const system = quorumSystem(segment.durability, segment.nodeset);
   const sealable = isSealQuorum(system, responders);
   const inferred = inferTail(segment, foreseenAtSeal(answers));
+  const backedUp = state.backedUp === 'unknown' ? 0n : state.backedUp;
+  const known = largest(chain.trimPoint, backedUp);
+  const rolledBackTo = place === 'last' ? findRolledBackTail(segment, answers, known) : undefined;
   const found =
-    inferred.kind === 'tail'
+    inferred.kind === 'tail' && rolledBackTo === undefined
       ? inferred.tail
-      : endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);
+      : endAfterLoss(tailAcceptingLoss(segment, answers), known);
   const tail = endOfSegment(segment) ?? found;
   const gap = inferred.kind === 'tail' ? inferred.contradiction : undefined;
   return {
     answers,
+    backedUp,
+    rolledBackTo,
     sealable,
     losses: lossesUntilUnsealable(system, responders),
     wouldSettle: sealable ? [] : setsThatWouldSeal(system, responders),
@@ -194,25 +209,30 @@ function analyze({ chain, segment, members }: SealState): Analysis {
   };
 }
 
-/** Without a seal quorum, the loss must be recorded before a successor can start at the tail. */
-function isBeyondQuorum({ place, segment }: SealState, analysis: Analysis): boolean {
-  return place === 'last' && !analysis.sealable && segment.loss === undefined;
+/** If the stores cannot show the true tail, a loss must be recorded before a successor can start. */
+function needsLossRecord({ place, segment }: SealState, { sealable, rolledBackTo }: Analysis): boolean {
+  return place === 'last' && (!sealable || rolledBackTo !== undefined) && segment.loss === undefined;
 }
 
 function listNeeds(state: SealState, analysis: Analysis): string[] {
   return listOf(
     state.place === 'last' && !state.metaStore.writable && '--metastore-down',
     // If the log could not continue afterwards, there is no reason to accept a loss.
-    isBeyondQuorum(state, analysis) && state.canGoOn && `--accept-loss ${state.chain.logId}`,
+    needsLossRecord(state, analysis) && state.canGoOn && `--accept-loss ${state.chain.logId}`,
   );
 }
 
 function decide(state: SealState, analysis: Analysis, isConsented: boolean): SealPlan['decision'] {
+  const { segment } = state;
+  const { answers, tail } = analysis;
   if (analysis.contradiction !== undefined && state.place === 'last') return 'refuse';
-  if (analysis.answers.length === 0 || !isConsented) return 'refuse';
-  if (isBeyondQuorum(state, analysis)) return state.metaStore.writable && state.canGoOn ? 'apply' : 'refuse';
-  const isWhole =
-    state.place !== 'last' || analysis.answers.every((answer) => answer.localTail >= analysis.tail);
+  if (!isConsented) return 'refuse';
+  // The record of the loss ends the loglet, even if no copy is left to seal.
+  if (needsLossRecord(state, analysis)) return state.metaStore.writable && state.canGoOn ? 'apply' : 'refuse';
+  if (answers.length === 0) return state.place === 'last' ? 'nothing to do' : 'refuse';
+  // After an accepted loss, the loglet may end above every copy. Sealing it again cannot fill that gap.
+  const reach = segment.loss === undefined ? tail : smallest(tail, tailAcceptingLoss(segment, answers));
+  const isWhole = state.place !== 'last' || answers.every((answer) => answer.localTail >= reach);
   const isSealed = state.members.every((member) => member.state !== 'open');
   return isSealed && isWhole ? 'nothing to do' : 'apply';
 }
@@ -223,16 +243,14 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
   return listOf(
     analysis.contradiction,
     analysis.answers.length === 0 && `No reachable server has a copy of loglet ${segment.logletId}.`,
-    !analysis.sealable &&
-      segment.loss === undefined &&
-      `Loglet ${segment.logletId} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. To resolve this, bring back any of these: ${anyOfText(analysis.wouldSettle)}.`,
-    isBeyondQuorum(state, analysis) &&
+    segment.loss === undefined && describeUnknownEnd(state, analysis),
+    needsLossRecord(state, analysis) &&
       !state.canGoOn &&
       `Accepting a loss would not help, because too few servers are reachable for the next loglet (${logServerRules(chain.nextRules).map(describeRule).join(', or ')}). Start more servers first.`,
     place === 'last' &&
       !metaStore.writable &&
       `The MetaStore does not accept writes${detail}. Once sealed, the log accepts no appends until the MetaStore is back and the log is reconfigured.`,
-    isBeyondQuorum(state, analysis) &&
+    needsLossRecord(state, analysis) &&
       !metaStore.writable &&
       consent.acceptLoss.size > 0 &&
       'An accepted loss must be recorded in the register, but the register cannot be written.',
@@ -240,12 +258,26 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
   );
 }
 
+function describeUnknownEnd({ segment, members }: SealState, analysis: Analysis): string | undefined {
+  const { sealable, rolledBackTo, tail, wouldSettle } = analysis;
+  const loglet = `Loglet ${segment.logletId}`;
+  if (rolledBackTo !== undefined)
+    return `${loglet} ends at ${rolledBackTo} on its servers, but entries up to ${tail} were committed. The servers have lost entries, and it is unknown how many more were acknowledged.`;
+  if (sealable) return undefined;
+  return members.some(({ state }) => state === 'silent')
+    ? `${loglet} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`
+    : `${loglet} cannot be sealed, because some acknowledged entries may exist only on disks that were lost. To resolve this, bring back the old data of any of these: ${anyOfText(wouldSettle)}.`;
+}
+
 function listAssumptions(state: SealState, analysis: Analysis): string[] {
-  if (!isBeyondQuorum(state, analysis)) return [];
+  if (!needsLossRecord(state, analysis)) return [];
   const silent = state.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
-  return [
-    `${silent.join(', ')} are permanently cut off. Otherwise they could keep acknowledging entries that this log will never contain.`,
-  ];
+  return listOf(
+    silent.length > 0 &&
+      `${silent.join(', ')} are permanently cut off. Otherwise they could keep acknowledging entries that this log will never contain.`,
+    state.backedUp === 'unknown' &&
+      `The repository, which cannot be read now, holds no entry of this loglet at or above ${analysis.tail}. Otherwise those positions would be assigned twice.`,
+  );
 }
 
 /** Formats a seal plan for the operator to review. */
@@ -258,7 +290,8 @@ export function sealText(plan: SealPlan): string {
       ? marginText(plan)
       : 'NOT SEALABLE: some acknowledged entries may exist only on unreachable servers.',
     `It currently ends at ${plan.tail}. All entries below ${plan.committed} are on a commit quorum.`,
-    ...(plan.tail > plan.committed && plan.sealable
+    ...(plan.backedUp === undefined ? [] : [`The repository holds its entries up to ${plan.backedUp}.`]),
+    ...(plan.tail > plan.committed && plan.sealable && plan.backedUp !== plan.tail
       ? [`Stored, perhaps never acknowledged, kept: ${plan.committed} to ${plan.tail}`]
       : []),
     `MetaStore: ${plan.metaStore.writable ? 'accepts writes' : 'ACCEPTS NO WRITES'}`,
@@ -285,16 +318,24 @@ export function sealedText(plan: SealPlan, step: SealStep): string {
   if (plan.place !== 'last') return `Loglet ${plan.logletId} is sealed on ${names(step.whole)}.`;
   return listOf(
     `Loglet ${plan.logletId} is sealed; log ${plan.logId} ends at ${step.tail} and accepts no appends.`,
-    `All entries up to that position are stored on ${names(step.whole)}.`,
+    step.whole.length > 0
+      ? `All entries up to that position are stored on ${names(step.whole)}.`
+      : 'No reachable server holds all entries of the loglet.',
+    step.whole.length === 0 &&
+      plan.backedUp !== undefined &&
+      `After the reconfiguration, \`vlog-dr restore ${plan.logId}\` brings back the entries that were backed up.`,
     step.lossFrom !== undefined &&
       `RECORDED: acknowledged entries starting at ${step.lossFrom} may be missing.`,
-    ...(step.underReplicated ? ['UNDER-REPLICATED: these servers are fewer than a commit quorum.'] : []),
+    step.underReplicated &&
+      step.whole.length > 0 &&
+      'UNDER-REPLICATED: these servers are fewer than a commit quorum.',
   ).join('\n');
 }
 
 /** One line for a plan of several logs. Logs with the same plan share the line. */
-export function sealSummary({ sealable, decision, problems, wouldSettle, tail }: SealPlan): string {
+export function sealSummary({ sealable, decision, problems, wouldSettle, tail, needs }: SealPlan): string {
   if (!sealable)
     return `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
+  if (decision === 'apply' && needs.length > 0) return problems.join(' ');
   return decision === 'apply' ? 'can be sealed without loss.' : `NOT CHANGED. ${problems.join(' ')}`;
 }

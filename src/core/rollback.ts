@@ -1,0 +1,19 @@
+import type { Position } from './ids.ts';
+import { foreseenAtSeal, inferTail, type LogletShape, type TailAnswer } from './tail.ts';
+
+/**
+ * Returns the tail of a loglet if it has gone backwards, and otherwise `undefined` (protocol §4). Every position below
+ * `committed` is known to have been committed, and that knowledge must be older than the answers.
+ *
+ * Stores that were all restored from older copies agree with each other, so only outside evidence reveals the loss. If
+ * the stores contradict each other, the contradiction is reported instead, because it names the stores to leave out.
+ */
+export function findRolledBackTail(
+  loglet: LogletShape,
+  answers: readonly TailAnswer[],
+  committed: Position,
+): Position | undefined {
+  const inferred = inferTail(loglet, foreseenAtSeal(answers));
+  if (inferred.kind !== 'tail' || inferred.contradiction !== undefined) return undefined;
+  return inferred.tail < committed ? inferred.tail : undefined;
+}

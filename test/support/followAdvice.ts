@@ -1,0 +1,85 @@
+import type { NextCommand } from '../../src/core/commandLine.ts';
+import { logletId, serverId } from '../../src/core/ids.ts';
+import type { Cluster } from '../../src/engines/native/cluster.ts';
+import { assess } from '../../src/verbs/assess/native/assess.ts';
+import { backupNow } from '../../src/verbs/backup/command.ts';
+import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
+import { applyReconfigure, planReconfigure } from '../../src/verbs/reconfigure/apply.ts';
+import { observeReconfigure } from '../../src/verbs/reconfigure/observe.ts';
+import { applyRestore } from '../../src/verbs/restore/log/apply.ts';
+import { observeAndPlan } from '../../src/verbs/restore/log/observe.ts';
+import { applyRetire, planRetire } from '../../src/verbs/retire/apply.ts';
+import { observeRetire } from '../../src/verbs/retire/observe.ts';
+import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
+import { observeSeal } from '../../src/verbs/seal/native/observe.ts';
+import { verify } from '../../src/verbs/verify/command.ts';
+import { LOG } from './cluster.ts';
+import { applied, planned } from './recovery.ts';
+import { admit, newJournal, repair } from './repairs.ts';
+
+const MOST_COMMANDS = 15;
+const CONSENTING = new Set([LOG]);
+
+/**
+ * Runs the commands that `assess` proposes for log 1, with every consent, until it proposes none. Returns their verbs.
+ * Throws if a command is refused, or if the advice does not end.
+ */
+export async function followAdvice(ops: Cluster): Promise<string[]> {
+  const verbs: string[] = [];
+  while (verbs.length < MOST_COMMANDS) {
+    const { next } = await assess(ops);
+    if (next === null) return verbs;
+    verbs.push(next.command.verb);
+    await runCommand(ops, next.command);
+  }
+  throw new Error(`the advice does not end: ${verbs.join(', ')}`);
+}
+
+/** Lists the codes of the findings that ask for attention. */
+export async function openFindings(ops: Cluster): Promise<string[]> {
+  const { findings } = await assess(ops);
+  return findings.filter(({ severity }) => severity !== 'info').map(({ code }) => code);
+}
+
+export async function sealPlan(ops: Cluster, acceptLoss = CONSENTING) {
+  const state = await observeSeal(ops, { logId: LOG });
+  return planSeal({ cluster: identify(ops), state, consent: { acceptLoss, metaStoreDown: false } });
+}
+
+/** Plans and applies one command for log 1, with every consent. */
+export async function runCommand(ops: Cluster, { verb, args }: NextCommand): Promise<unknown> {
+  const { archive, snapshots, metaStore } = ops;
+  const applying = <P extends { decision: string }>(plan: P) => {
+    if (plan.decision !== 'apply') throw new Error(`${verb}: the decision is "${plan.decision}"`);
+    return { cluster: ops, plan, journal: newJournal(ops).journal };
+  };
+  if (verb === 'admit') return admit(ops, args[0] ?? '');
+  if (verb === 'repair') return repair(ops);
+  if (verb === 'seal') return applySeal(applying(await sealPlan(ops)));
+  if (verb === 'verify') return verify(ops, { release: true, acceptLoss: () => CONSENTING });
+  if (verb === 'backup' && snapshots) return backupNow({ ...ops, snapshots });
+  if (verb === 'reconfigure') {
+    const state = await observeReconfigure(ops, LOG, {});
+    return applyReconfigure(applying(planReconfigure({ cluster: identify(ops), state, wish: {} })));
+  }
+  if (verb === 'restore' && archive) {
+    const plan = await observeAndPlan({ cluster: ops, archive }, LOG, CONSENTING);
+    return applyRestore({ ...applying(plan), archive });
+  }
+  if (verb === 'retire') {
+    const consent = { acceptLoss: new Set<never>(), destroyed: false };
+    return applyRetire(applying(planRetire(await observeRetire(ops, serverId(args[0] ?? ''), consent))));
+  }
+  if (verb === 'log dismiss') {
+    const request = { logId: LOG, logletId: logletId(args.at(-1) ?? '') };
+    const { plan, journal } = applying(await planDismiss(ops, request));
+    return applyDismiss(ops, plan, journal);
+  }
+  if (verb !== 'rebuild-metastore') throw new Error(`unexpected advice: ${verb}`);
+  const consent = { acceptLoss: CONSENTING, acceptUnproven: CONSENTING, oldMetaStoreDestroyed: true };
+  return applied(ops, await planned(ops, { consent, into: metaStore }), { into: metaStore });
+}
+
+function identify({ clusterId, name }: Cluster) {
+  return { id: clusterId, name };
+}
