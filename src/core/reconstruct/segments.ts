@@ -22,7 +22,7 @@ export interface SegmentVerdict {
   readonly responders: readonly ServerId[];
   /** True if there are fewer complete copies than `copiesWanted`. */
   readonly underReplicated: boolean;
-  /** The size of the nodeset (of one stripe, if each has its own), capped at the number of servers in service. */
+  /** The size of the nodeset (of one stripe, if each has its own), capped at the servers that could hold it. */
   readonly copiesWanted: number;
   readonly evidence: readonly InstallEvidence[];
   /** Positions from the trim point to the segment's end that no responder can return. */
@@ -82,7 +82,9 @@ export function splitByStripe(info: LogletInfo): StripeInfo[] {
  * cannot continue past that stripe's first position in it.
  */
 export function judgeSegment(info: LogletInfo, bounds: Bounds, context: Context): SegmentVerdict {
-  const stripes = splitByStripe(info).map((stripe) => judgeStripe(stripe, bounds, context));
+  const stripes = splitByStripe(info).map((stripe, _, all) =>
+    judgeStripe(stripe, bounds, all.length === 1 ? context : withoutOtherStripes(stripe, all, context)),
+  );
   const worst =
     stripes.find(({ state }) => state === 'lost') ??
     stripes.find(({ state }) => state !== 'trimmed') ??
@@ -104,6 +106,14 @@ export function judgeSegment(info: LogletInfo, bounds: Bounds, context: Context)
     missing: missing.sort((a, b) => ascending(a.from, b.from)),
     trimmed: union(stripes.flatMap(({ trimmed }) => trimmed)),
   };
+}
+
+/** A store has one copy of a loglet, so a server that holds another stripe cannot take a copy of this one. */
+function withoutOtherStripes(stripe: StripeInfo, all: readonly StripeInfo[], context: Context): Context {
+  const holders = all
+    .filter((other) => other !== stripe)
+    .flatMap((other) => [...giving(other).map(({ serverId }) => serverId), ...silentMembers(other, context)]);
+  return { ...context, inService: context.inService - new Set(holders).size };
 }
 
 function judgeStripe(

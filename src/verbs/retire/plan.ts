@@ -22,6 +22,7 @@ import { uncovered } from '../../core/reconstruct/segments.ts';
 import { copiesOf, membersOf, ownPart, type Stripe, storedStripes } from '../../core/stripes.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { anyOfText, listOf, ranges } from '../../plans/text.ts';
+import { describeStripesWithoutSpare } from './stripes.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
 export const retirePlanSchema = z.strictObject({
@@ -287,6 +288,7 @@ function notices(
     !isSilent &&
       earlier.length > 0 &&
       `Earlier disks of ${server} (${earlier.join(', ')}) are not recorded as gone unless --destroyed is given.`,
+    describeStripesWithoutSpare(observation, server),
     ...logs
       .filter(({ onlyHere }) => onlyHere.length > 0)
       .map(
