@@ -39,6 +39,8 @@ export interface MemberStatus extends MemberConfig {
   readonly revision?: string;
   /** The peer addresses of the voting members, according to this member. */
   readonly peers: readonly string[];
+  /** `false` for a learner, which has the data but no vote. Its state is `alone`, even while the others serve. */
+  readonly isVoter?: false;
   /** Present if the member runs on this machine and its process is known to have exited. */
   readonly ended?: true;
   readonly detail?: string;

@@ -142,6 +142,27 @@ export class Etcd {
     }
   }
 
+  /** Replaces a member with an empty learner, as the first half of a replacement does. Returns its id. */
+  async replaceByLearner(name: string): Promise<string> {
+    const voter = this.#members.find((one) => one.name !== name)?.endpoint;
+    const change = async <T>(path: string, body: object): Promise<T> => {
+      // etcd refuses a change of its members until all of them have been connected for five seconds.
+      for (;;) {
+        const reply = await this.call<T & { header?: object }>(`/v3/cluster/member/${path}`, body, voter);
+        if (reply.header !== undefined) return reply;
+        await sleep(200);
+      }
+    };
+    const { members } = await change<{ members: { ID: string; name: string }[] }>('list', {});
+    await change('remove', { ID: members.find((one) => one.name === name)?.ID });
+    await this.kill(name);
+    await rm(this.dataDirOf(name), { recursive: true, force: true });
+    const learner = { peerURLs: [this.peerOf(name)], isLearner: true };
+    const { member } = await change<{ member: { ID: string } }>('add', learner);
+    await this.begin(name, { flags: ['--initial-cluster-state', 'existing'] });
+    return member.ID;
+  }
+
   /** Kills the members with SIGKILL. */
   async kill(...names: string[]): Promise<void> {
     await Promise.all(

@@ -229,6 +229,10 @@ export const metaStoreHealthSchema = z.strictObject({
       revision: z.string().exactOptional(),
       /** etcd only: `false` if the configuration names this endpoint and etcd's member list does not. */
       isMember: z.literal(false).exactOptional(),
+      /** `false` for an etcd learner or a ZooKeeper observer, neither of which counts towards a majority. */
+      isVoter: z.literal(false).exactOptional(),
+      /** etcd learners only: the id that `etcdctl member promote` takes. */
+      learnerId: z.string().exactOptional(),
     }),
   ),
 });

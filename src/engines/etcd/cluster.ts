@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { z } from 'zod';
 import { messageOf, PortError } from '../../core/errors.ts';
+import { isFromLearner } from '../../log/metastore/etcd/failures.ts';
 import type { Call } from '../../log/metastore/etcd/gateway.ts';
 import type { MemberConfig, MemberStatus } from '../MetaStoreAdmin.ts';
 import type { Gateway } from './options.ts';
@@ -23,7 +24,12 @@ const memberList = z
 const STATUS = {
   path: '/v3/maintenance/status',
   request: nothing,
-  reply: z.object({ header, version: z.string(), leader: z.string().default('0') }),
+  reply: z.object({
+    header,
+    version: z.string(),
+    leader: z.string().default('0'),
+    isLearner: z.boolean().default(false),
+  }),
 };
 const MEMBERS = {
   path: '/v3/cluster/member/list',
@@ -66,16 +72,19 @@ export class EtcdCalls {
    */
   async observe(member: MemberConfig): Promise<MemberStatus> {
     try {
-      const { header, version, leader } = await this.#ask(member, STATUS, {});
+      const { header, version, leader, isLearner } = await this.#ask(member, STATUS, {});
+      const { cluster_id: clusterId, member_id: memberId, revision } = header;
+      // A learner refuses to list the members, and refuses linearizable reads.
+      if (isLearner) return { ...asLearner(member), clusterId, memberId, revision };
       const members = (await this.list(member)).filter(({ isLearner }) => !isLearner);
       const peers = members.flatMap(({ peerURLs }) => peerURLs);
       const problem = await this.#problemWith(member, leader);
-      const { cluster_id: clusterId, member_id: memberId, revision } = header;
       const state = problem === undefined ? 'serves' : 'alone';
       const detail = `etcd ${version}${problem === undefined ? '' : `, ${problem}`}`;
       return { ...member, state, clusterId, memberId, revision, peers, detail };
     } catch (error) {
       throwIfDenied(error, member.clientUrl);
+      if (isFromLearner(error)) return asLearner(member);
       return { ...member, state: 'silent', peers: [], detail: messageOf(error) };
     }
   }
@@ -87,6 +96,21 @@ export class EtcdCalls {
       () => undefined,
       (error: unknown) => `linearizable reads fail: ${messageOf(error)}`,
     );
+  }
+
+  /** A learner refuses snapshots before etcd 3.5, and always refuses logins. `etcdctl` would retry for minutes. */
+  async assertServesSnapshots(member: Pick<MemberConfig, 'clientUrl'>): Promise<void> {
+    const refuses = await this.#ask(member, STATUS, {}).then(
+      ({ isLearner, version }) => isLearner && version.startsWith('3.4.'),
+      isFromLearner,
+    );
+    if (!refuses) return;
+    throw new PortError('unavailable', {
+      subject: `etcd at ${member.clientUrl}`,
+      message:
+        'it is a learner, and serves no snapshot. To use its data, stop it and give `--snapshot DIR/member/snap/db`, where DIR is its data directory',
+      isTransient: false,
+    });
   }
 
   async list(member: MemberConfig): Promise<readonly ListedMember[]> {
@@ -131,10 +155,14 @@ export class EtcdCalls {
   }
 }
 
+function asLearner(member: MemberConfig): MemberStatus {
+  return { ...member, state: 'alone', isVoter: false, peers: [], detail: 'it is a learner, and has no vote' };
+}
+
 /** Whether the members that answer form a majority that has no leader yet. */
 export function isElecting(observed: readonly MemberStatus[]): boolean {
   if (observed.some(({ state }) => state === 'serves')) return false;
-  const alone = observed.filter(({ state }) => state === 'alone');
+  const alone = observed.filter(({ state, isVoter }) => state === 'alone' && isVoter !== false);
   return alone.some(({ clusterId, peers }) => {
     const together = alone.filter((one) => one.clusterId === clusterId);
     return together.length * 2 > peers.length;

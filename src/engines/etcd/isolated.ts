@@ -97,7 +97,7 @@ async function untilServing(
     if (child.exitCode !== null || child.signalCode !== null || clock.now() > deadline)
       throw new PortError('unavailable', {
         subject: 'etcd on a copy',
-        message: `failed to start. ${words().trim().split('\n').at(-1) ?? ''}`.trim(),
+        message: `failed to start. ${describeExit(words())}`.trim(),
         isTransient: false,
       });
     const serves = await calls.countAll({ clientUrl }).then(
@@ -110,6 +110,13 @@ async function untilServing(
     if (serves) return;
     await clock.sleep(POLL_MS);
   }
+}
+
+/** The last line of a panic is only a stack frame. etcd panics if a learner is forced to form a cluster by itself. */
+function describeExit(output: string): string {
+  const reason = /^panic: (.*)$/m.exec(output)?.[1];
+  if (reason === undefined) return output.trim().split('\n').at(-1) ?? '';
+  return `It panicked (${reason}), as it does on the directory of a learner. To use the member's database file alone, give \`--snapshot DIR/member/snap/db\``;
 }
 
 async function end(child: ChildProcess): Promise<void> {

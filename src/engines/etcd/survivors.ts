@@ -23,7 +23,11 @@ export async function copySurvivor(
 ): Promise<void> {
   if ((await kindOfCopy(dir)) !== undefined) return;
   await makeDirectory(dir);
-  if (origin === 'member') return await saveFrom(memberUrl(options, name), dir, options.credentials);
+  if (origin === 'member') {
+    const clientUrl = memberUrl(options, name);
+    await calls.assertServesSnapshots({ clientUrl });
+    return await saveFrom(clientUrl, dir, options.credentials);
+  }
   if (origin === 'snapshot') return await copyFile(name, dir);
   await assertReadable(name);
   if (mayBeFile && (await isFileMetaStore(name))) return await copyDirectory(name, join(dir, 'survivor'));

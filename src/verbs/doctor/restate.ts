@@ -5,6 +5,7 @@ import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
+import { describeNonVoters } from '../../core/voters.ts';
 import { describeUnusable, usableAdmins } from '../../engines/restate/adminApi.ts';
 import type { ExpectedOwner } from '../../engines/restate/backup.ts';
 import type { NodeControl, RestateCluster } from '../../engines/restate/Cluster.ts';
@@ -125,6 +126,9 @@ async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorChec
     if (health === 'lost') return { check, state: 'failed', detail: 'it has no working majority' };
     const [filling] = fillingFound({ kind: registers.description.kind, members });
     if (filling !== undefined) return { check, state: 'warning', detail: filling.message };
+    const nonVoters = describeNonVoters({ kind: registers.description.kind, members });
+    if (health === 'degraded' && down.length === 0 && nonVoters !== undefined)
+      return { check, state: 'warning', detail: nonVoters };
     if (health === 'degraded')
       return { check, state: 'warning', detail: `some members are unhealthy: ${down.join(', ')}` };
     await assertTakesChains(cluster);

@@ -26,8 +26,6 @@ import {
   toleratedHostLoss,
   toleratedQuorumLoss,
 } from '../../core/placement/tolerance.ts';
-import type { Config } from '../../engines/config/config.ts';
-import { listZooKeeperMembers } from '../../engines/config/zookeeperMetaStore.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { askAll } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';
@@ -43,6 +41,7 @@ import {
   SHOWN_LEVELS,
 } from './members.ts';
 import { placeText } from './text.ts';
+import { findVoters } from './voters.ts';
 
 /**
  * `place`: reports which losses the cluster survives with its current placement. Exits with 0 if it survives all losses
@@ -50,9 +49,10 @@ import { placeText } from './text.ts';
  */
 export const placeCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const { cluster, config } = await app.connect();
-  const locations = [...config.logServers, ...membersOf(config)].flatMap(({ location }) => location ?? []);
+  const { configured, voters, problems: uncounted } = await findVoters(config, cluster.metaStore);
+  const locations = [...config.logServers, ...configured].flatMap(({ location }) => location ?? []);
   const growTo = options.count('growTo', 1);
-  const members = growTo === undefined ? membersOf(config) : grownTo(membersOf(config), growTo, locations);
+  const members = growTo === undefined ? voters : grownTo(configured, growTo, locations);
   const { chains, problems } = await readChains(cluster);
   const report = placeReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
@@ -60,8 +60,8 @@ export const placeCommand: Command<Cli & Clusters> = async (app, _, options) => 
     universe: config.logServers,
     policy: cluster.policy,
     chains,
-    problems,
-    asked: lossesIn(options, [...config.logServers, ...members]),
+    problems: [...problems, ...(growTo === undefined ? uncounted : [])],
+    asked: lossesIn(options, [...config.logServers, ...configured, ...members]),
     ...(config.tolerate && { tolerance: config.tolerate }),
   });
   app.out.result(report, () => placeText(report, app.out.isVerbose));
@@ -124,27 +124,6 @@ async function fromSnapshots({ snapshots }: Cluster): Promise<KnownChain[]> {
     if (!isPortError(error)) throw error;
   }
   return known;
-}
-
-/** If the configuration has no member list, each address of the MetaStore counts as one member. */
-function membersOf({ metaStore }: Config): PlacedMember[] {
-  const exists = true;
-  switch (metaStore.kind) {
-    case 'file':
-      return [{ id: metaStore.dir, exists }];
-    case 'file-http':
-      return [{ id: metaStore.url, exists }];
-    case 'zookeeper':
-      return listZooKeeperMembers(metaStore).map(({ name: id, location }) => ({
-        id,
-        exists,
-        ...(location && { location }),
-      }));
-    case 'etcd':
-      return metaStore.members === undefined
-        ? metaStore.endpoints.map((id) => ({ id, exists }))
-        : metaStore.members.map(({ name: id, location }) => ({ id, exists, ...(location && { location }) }));
-  }
 }
 
 /** Parses `--lose zone=eu/a,eu/b --lose server=s1`. All the losses happen at the same time. */

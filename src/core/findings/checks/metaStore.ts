@@ -1,6 +1,7 @@
 import { nextCommand } from '../../commandLine.ts';
 import { listed } from '../../logNames.ts';
 import { describeWaysForward, measureRegister } from '../../registerSize.ts';
+import { describeNonVoters, listVoters } from '../../voters.ts';
 import type { ClusterState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import { outdated } from '../outdated.ts';
@@ -14,14 +15,16 @@ const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   }
   if (metaStore.health !== 'degraded') return [];
   // etcd's own member list decides the size of the majority. The configuration may name members that were removed.
-  const members = metaStore.members.filter(({ isMember }) => isMember !== false);
+  const members = listVoters(metaStore.members);
+  const listedByEtcd = metaStore.members.filter(({ isMember }) => isMember !== false).map(({ id }) => id);
   const gone = members.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
   const strays = metaStore.members.filter(({ isMember }) => isMember === false).map(({ id }) => id);
   const sentences = [
     gone.length > 0 &&
       `The MetaStore is working, but ${listed(gone)} of its ${members.length} members ${gone.length === 1 ? 'is' : 'are'} unavailable. Another failure may stop it.`,
     strays.length > 0 &&
-      `The configuration names ${listed(strays)}, but etcd's member list has only ${listed(members.map(({ id }) => id))}. Add the missing members to etcd, or remove them from the configuration.`,
+      `The configuration names ${listed(strays)}, but etcd's member list has only ${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
+    describeNonVoters(metaStore),
   ];
   return [{ code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') }];
 };
@@ -131,8 +134,9 @@ const metaStoreStale: Check = ({ logs, observation }) =>
 
 const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   if (observation.registerReadable || metaStore.accessFailure !== undefined) return [];
-  const running = metaStore.members.filter(({ state }) => state === 'ok').map(({ id }) => id);
-  const { length } = metaStore.members;
+  const voters = listVoters(metaStore.members);
+  const running = voters.filter(({ state }) => state === 'ok').map(({ id }) => id);
+  const { length } = voters;
   if (metaStore.kind === 'zookeeper' && running.length > 0 && 2 * running.length <= length)
     return [
       {
@@ -142,6 +146,11 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
       },
     ];
   const why = metaStore.problem === undefined ? '' : ` (${metaStore.problem})`;
+  const nonVoters = metaStore.members.filter(({ isVoter }) => isVoter === false).map(({ id }) => id);
+  const noVote =
+    nonVoters.length === 0
+      ? ''
+      : ` ${listed(nonVoters)} ${nonVoters.length === 1 ? 'has' : 'have'} no vote, and cannot help to form a majority.`;
   return [
     {
       code: 'METASTORE_UNREACHABLE',
@@ -149,7 +158,7 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
       ...(metaStore.kind === 'file' && {
         playbook: isBackedUp(logs) ? 'metastore-lost-backup' : 'metastore-lost',
       }),
-      message: `The MetaStore does not answer${why}. If it is only stopped or has moved, start it or correct its address, and nothing is lost. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+      message: `The MetaStore does not answer${why}.${noVote} If it is only stopped or has moved, start it or correct its address, and nothing is lost. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
     },
   ];
 };

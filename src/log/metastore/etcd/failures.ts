@@ -20,6 +20,7 @@ export class EtcdError extends Error {
 type Reason =
   | 'unreachable'
   | 'noLeader'
+  | 'learner'
   | 'denied'
   | 'tokenExpired'
   | 'compacted'
@@ -34,6 +35,7 @@ const SAID: readonly (readonly [RegExp, Reason])[] = [
   [/has been compacted/, 'compacted'],
   [/request is too large|larger than max/, 'tooLarge'],
   [/database space exceeded/, 'full'],
+  [/not supported for learner/, 'learner'],
   [/too many requests|future revision/, 'unreachable'],
 ];
 
@@ -42,6 +44,7 @@ const WITHOUT_LEADER = /no leader|leader changed|leader failure/;
 
 const MEANING: Partial<Record<Reason, string>> = {
   full: 'the database is full, and accepts no writes until it is compacted, defragmented, and its NOSPACE alarm is disarmed',
+  learner: 'this member has no vote, and serves no clients until it is promoted',
   noGateway: 'this address is not an etcd of version 3.4 or later, or its JSON gateway is disabled',
 };
 
@@ -63,6 +66,10 @@ export function refusal(status: number, message: string): EtcdError {
 function withMeaning(reason: Reason, message: string): string {
   const meaning = MEANING[reason];
   return meaning === undefined ? message : `${message}: ${meaning}`;
+}
+
+export function isFromLearner(error: unknown): boolean {
+  return error instanceof EtcdError && error.reason === 'learner';
 }
 
 /** Classifies a request that got no response. `certificate` is our client certificate, in PEM format. */

@@ -42,7 +42,8 @@ export class EtcdGateway {
   readonly #quotas = new Map<string, bigint>();
   /** The index of the endpoint to try first, normally the one that answered last. */
   #preferred = 0;
-  #token: Promise<string> | undefined;
+  /** All members accept the same token, whichever of them issued it. */
+  #token: { readonly issuer: string; readonly value: Promise<string> } | undefined;
 
   constructor(options: GatewayOptions) {
     this.#options = options;
@@ -157,8 +158,7 @@ export class EtcdGateway {
         // The next call starts at another endpoint, however this call ends.
         this.#preferred = (place + 1) % endpoints.length;
         if (!mayGoOn(error)) throw error;
-        // Of several failures, prefer one that is more specific than "unreachable".
-        if (failure === undefined || error.reason !== 'unreachable') failure = error;
+        if (failure === undefined || failure.reason === 'learner' || isSpecific(error)) failure = error;
         // Ask the remaining endpoints concurrently, because each could cost another timeout. None can be skipped: etcd
         // may have members that are not configured.
         if (error.effect === 'lost')
@@ -188,11 +188,7 @@ export class EtcdGateway {
     } catch (error) {
       const errors: unknown[] = error instanceof AggregateError ? error.errors : [error];
       const aboutRequest = errors.find((one) => !(one instanceof EtcdError) || isAboutTheRequest(one));
-      throw (
-        aboutRequest ??
-        errors.find((one) => one instanceof EtcdError && one.reason !== 'unreachable') ??
-        failure
-      );
+      throw aboutRequest ?? errors.find(isSpecific) ?? failure;
     }
   }
 
@@ -232,12 +228,15 @@ export class EtcdGateway {
   async #currentToken(endpoint: string): Promise<string | undefined> {
     const { user } = this.#options;
     if (user === undefined) return undefined;
-    this.#token ??= this.#authenticate(endpoint, user);
+    this.#token ??= { issuer: endpoint, value: this.#authenticate(endpoint, user) };
+    const token = this.#token;
     try {
-      return await this.#token;
+      return await token.value;
     } catch (error) {
-      this.#token = undefined;
+      if (this.#token === token) this.#token = undefined;
       if (!(error instanceof EtcdError)) throw error;
+      // A learner or a dead member issues no token. That says nothing about the member that this request is for.
+      if (token.issuer !== endpoint && !isSpecific(error)) return await this.#currentToken(endpoint);
       // Whatever happened to the authentication, the request that needed the token was not sent.
       throw new EtcdError('notDone', error.reason, error.message, error);
     }
@@ -268,6 +267,11 @@ export class EtcdGateway {
       throw error instanceof EtcdError ? error : noAnswer(endpoint, error, this.#options.tls?.cert);
     }
   }
+}
+
+/** Whether a failure says more about the cluster than that one member does not serve clients. */
+function isSpecific(error: unknown): boolean {
+  return error instanceof EtcdError && error.reason !== 'unreachable' && error.reason !== 'learner';
 }
 
 /** Whether the error concerns the request itself, so that any other member would return it too. */
@@ -356,6 +360,7 @@ export const statusReply = z.object({
   header: z.object({ cluster_id: z.string(), member_id: z.string(), revision: number }),
   version: z.string(),
   leader: z.string().default('0'),
+  isLearner: z.boolean().default(false),
   /** Active alarms, such as `memberID:1 alarm:NOSPACE`. */
   errors: z.array(z.string()).default([]),
   dbSize: number,
@@ -372,6 +377,7 @@ export const memberListReply = z.object({
         ID: z.string(),
         name: z.string().default(''),
         clientURLs: z.array(z.string()).default([]),
+        isLearner: z.boolean().default(false),
       }),
     )
     .default([]),

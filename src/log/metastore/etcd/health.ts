@@ -1,8 +1,10 @@
 import type { z } from 'zod';
 import { messageOf } from '../../../core/errors.ts';
 import type { Room } from '../../../core/logletState.ts';
+import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../MetaStore.ts';
+import { isFromLearner } from './failures.ts';
 import { type EtcdGateway, emptyRequest, memberListReply, type Status } from './gateway.ts';
 
 const MEMBERS = { path: '/v3/cluster/member/list', request: emptyRequest, reply: memberListReply };
@@ -42,18 +44,26 @@ export async function checkHealth(
     const { memberId: _, detail, ...rest } = answer;
     const member = listed.find((one) => isAnswerOf(one, answer));
     const isStray = listed.length > 0 && member === undefined;
+    const learnerId = member?.isLearner ? BigInt(member.ID).toString(16) : undefined;
     return {
-      id: member?.name || answer.endpoint,
+      id: member?.name || answer.endpoint || (learnerId ?? ''),
       ...rest,
       ...(isStray && { isMember: false }),
+      ...(learnerId !== undefined && { isVoter: false, learnerId }),
       detail: [
         detail,
+        ...(learnerId !== undefined || answer.isVoter === false ? ['it is a learner, and has no vote'] : []),
         ...(isStray ? ["it is not in etcd's member list"] : []),
         ...(problem !== undefined && answer.state === 'ok' ? [problem] : []),
       ].join('; '),
     };
   });
-  const isWhole = members.every(({ state }) => state === 'ok');
+  // A spare learner does no harm, unless clients are sent to it.
+  const isWhole =
+    !lacksVoters(members) &&
+    members.every(({ state, isVoter, endpoint }) =>
+      isVoter === false ? !endpoints.includes(endpoint) : state === 'ok',
+    );
   return { health: problem !== undefined ? 'lost' : isWhole ? 'ok' : 'degraded', members };
 }
 
@@ -89,8 +99,11 @@ async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
       ...member,
       detail: `etcd ${status.version}${status.leader === '0' ? ', without a leader' : ''}`,
       ...(room && { room }),
+      ...(status.isLearner && { isVoter: false }),
     };
   } catch (error) {
+    // If etcd requires a login, a learner refuses even that.
+    if (isFromLearner(error)) return { endpoint, state: 'ok', isVoter: false, detail: 'it answers' };
     return { endpoint, state: 'unreachable', detail: messageOf(error) };
   }
 }

@@ -7,6 +7,7 @@ import { NOT_EXAMINED } from '../../../core/findings/lastLoglet.ts';
 import { listed } from '../../../core/logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
+import { describeNonVoters } from '../../../core/voters.ts';
 import { NO_LEADER } from '../../../engines/restate/observe.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
 import { ARCHIVE_CHECKS } from './archive.ts';
@@ -77,7 +78,7 @@ const CHECKS: Checks = {
     );
     if (down.length === 0 && hidden.length > 0) return undefined;
     return {
-      message: `The metadata store is working without ${listed(down.map(({ id }) => id))}. Do not restart a node until every address of the store answers, because the node may fail to start.`,
+      message: `The metadata store is working without ${listed(down.map(({ id }) => id))}. ${describeNonVoters(metaStore)?.concat(' ') ?? ''}Do not restart a node until every address of the store serves, because the node may fail to start.`,
     };
   },
 
@@ -298,9 +299,9 @@ function registersIn(keys: readonly string[]): string[] {
 /** `MEMBER` is the status that Restate's metadata server reports. */
 function serves(
   { kind }: RestateState['metaStore'],
-  { state, detail }: RestateState['metaStore']['members'][number],
+  { state, detail, isVoter }: RestateState['metaStore']['members'][number],
 ): boolean {
-  return state === 'ok' && (kind === 'etcd' || detail?.startsWith('MEMBER') === true);
+  return state === 'ok' && isVoter !== false && (kind === 'etcd' || detail?.startsWith('MEMBER') === true);
 }
 
 /**

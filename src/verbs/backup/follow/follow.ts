@@ -1,5 +1,6 @@
 import type { LogId } from '../../../core/ids.ts';
 import type { Room } from '../../../core/logletState.ts';
+import { describeNonVoters } from '../../../core/voters.ts';
 import type { MetaStoreHealth } from '../../../log/MetaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -169,6 +170,9 @@ export class Follower implements BackupFollower {
     this.alarms.clear(null, 'metaStoreFailing');
     if (health === 'ok') return this.alarms.clear(null, 'metaStoreDegraded');
     const silent = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
+    const nonVoters = describeNonVoters({ kind: this.#deps.cluster.metaStore.description.kind, members });
+    if (silent.length === 0 && nonVoters !== undefined)
+      return this.alarms.raise('metaStoreDegraded', null, `The MetaStore is ${health}: ${nonVoters}`);
     this.alarms.raise(
       'metaStoreDegraded',
       null,

@@ -78,7 +78,7 @@ function toMemberConfig({ name, clientUrl, peerUrl, dataDir, location, tls }: Me
 }
 
 export function describeMember(member: MemberStatus, serving: readonly MemberStatus[]): PlannedMember {
-  const { state, clusterId, memberId, revision, detail, ended, peers } = member;
+  const { state, clusterId, memberId, revision, detail, ended, peers, isVoter } = member;
   const current = serving[0]?.clusterId;
   return {
     ...toMemberConfig(member),
@@ -88,6 +88,7 @@ export function describeMember(member: MemberStatus, serving: readonly MemberSta
     ...(memberId !== undefined && { memberId }),
     ...(revision !== undefined && { revision }),
     ...(ended !== undefined && { ended }),
+    ...(isVoter !== undefined && { isVoter }),
     ...(detail !== undefined && { detail }),
     ...(peers.length > 0 && { peers }),
   };
@@ -139,7 +140,7 @@ export function mayServeElsewhere({
   start,
 }: Pick<NewMetaStore, 'members' | 'start'>): readonly Voter[] {
   if (start === 'running') return [];
-  const voters = listVoters(members);
+  const voters = listVoters(members.filter(({ isVoter }) => isVoter !== false));
   const silent = voters.filter(({ state, ended }) => state === 'silent' && ended !== true);
   const leaderless = voters.filter(({ state }) => state === 'alone');
   return [silent, leaderless].find((some) => isMajority(some.length, voters.length)) ?? [];

@@ -12,6 +12,8 @@ export const plannedMemberSchema = z.strictObject({
   old: z.boolean(),
   /** Set if the member is unreachable because its process has exited, as seen from this machine. */
   ended: z.literal(true).exactOptional(),
+  /** `false` for a learner. */
+  isVoter: z.literal(false).exactOptional(),
   clusterId: z.string().exactOptional(),
   memberId: z.string().exactOptional(),
   revision: z.string().exactOptional(),

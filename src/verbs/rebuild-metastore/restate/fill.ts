@@ -2,6 +2,7 @@ import { DrError, isPortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import type { NodeEvidence, PartitionStatus } from '../../../core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
+import { describeNonVoters } from '../../../core/voters.ts';
 import type { NodeLocation, RestateCluster } from '../../../engines/restate/Cluster.ts';
 import { decodeEpoch } from '../../../engines/restate/format/decode.ts';
 import { awaitNodesJoined, identAt, pollNodes } from '../../../engines/restate/nodeControl.ts';
@@ -21,6 +22,12 @@ import type { RegistersPlan, RestateLogResult } from './schema.ts';
 export async function assertAllReachable(store: RegisterStore): Promise<void> {
   const { members } = await store.health();
   const silent = members.filter(({ state }) => state !== 'ok');
+  const { endpoints } = store.description;
+  if (silent.length === 0 && members.some((one) => one.isVoter === false && endpoints.includes(one.endpoint)))
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: `An etcd address does not serve clients, so nothing was written. ${describeNonVoters({ kind: 'etcd', members })}`,
+      hint: 'Then resume the run.',
+    });
   if (silent.length === 0) return;
   throw new DrError('E_METASTORE_UNAVAILABLE', {
     message: `These etcd addresses are unreachable: ${silent.map(({ endpoint }) => endpoint).join(', ')}. Nothing was written, and no node was started, because a node that cannot reach one of its etcd addresses exits and loses its cached metadata.`,

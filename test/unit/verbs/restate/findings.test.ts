@@ -289,3 +289,25 @@ describe('the identity behind an address', () => {
     expect(finding('ADDRESS_OUTDATED')?.message).toContain(says);
   });
 });
+
+test('an etcd learner is reported with the command that promotes it', async () => {
+  const members = ['e1', 'e2', 'e3'].map((id) => ({
+    id,
+    endpoint: `http://${id}:2379`,
+    state: 'ok' as const,
+    ...(id === 'e1' && { isVoter: false as const, learnerId: '8e9e' }),
+  }));
+  const { warnings, finding, doctor } = await assess({
+    override: ({ registers }) => ({
+      registers: {
+        ...registers,
+        description: { kind: 'etcd', endpoints: members.map(({ endpoint }) => endpoint) },
+        health: async () => ({ health: 'degraded', members }),
+      },
+    }),
+  });
+  const promote = '`etcdctl --endpoints http://e2:2379 member promote 8e9e`';
+  expect(warnings).toEqual(['METASTORE_DEGRADED']);
+  expect(finding('METASTORE_DEGRADED')?.message).toContain(promote);
+  expect((await doctor()).map(({ detail }) => detail).join(' ')).toContain(promote);
+});

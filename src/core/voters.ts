@@ -1,0 +1,59 @@
+import type { MetaStoreHealth } from './codec/chain.ts';
+import { shellText } from './commandLine.ts';
+import { listed } from './logNames.ts';
+
+type Member = MetaStoreHealth['members'][number];
+
+/** The members that count towards a majority. The configuration may also name learners, observers and removed members. */
+export function listVoters(members: readonly Member[]): Member[] {
+  return members.filter(({ isMember, isVoter }) => isMember !== false && isVoter !== false);
+}
+
+/** Whether the MetaStore would survive more failures if its learners or observers had a vote. */
+export function lacksVoters(members: readonly Member[]): boolean {
+  const voters = listVoters(members).length;
+  const nonVoters = members.filter(({ isVoter }) => isVoter === false).length;
+  return toleratedFailures(voters + nonVoters) > toleratedFailures(voters);
+}
+
+function toleratedFailures(voters: number): number {
+  return Math.max(0, Math.floor((voters - 1) / 2));
+}
+
+/** Explains how many members really vote, and how to give the others a vote. Returns `undefined` if all of them vote. */
+export function describeNonVoters({
+  kind,
+  members,
+}: {
+  readonly kind: string;
+  readonly members: readonly Member[];
+}): string | undefined {
+  const nonVoters = members.filter(({ isVoter }) => isVoter === false);
+  if (nonVoters.length === 0) return undefined;
+  const voters = listVoters(members);
+  const working = voters.filter(({ state }) => state === 'ok');
+  const role = kind === 'zookeeper' ? ['an observer', 'observers'] : ['a learner', 'learners'];
+  const who = `${names(nonVoters)} ${nonVoters.length === 1 ? `is ${role[0]}` : `are ${role[1]}`} without a vote.`;
+  const needed = Math.floor(voters.length / 2) + 1;
+  const margin = working.length === needed ? ', so the next failure stops the MetaStore' : '';
+  const count = `Only ${names(voters)} ${voters.length === 1 ? 'votes' : 'vote'}${margin}.`;
+  const remedy =
+    kind === 'zookeeper'
+      ? 'Make each observer a participant in ZooKeeper, or remove it from the configuration.'
+      : describePromotion(nonVoters, working);
+  return `${who} ${count} ${remedy}`;
+}
+
+function describePromotion(learners: readonly Member[], working: readonly Member[]): string {
+  const endpoint = shellText([working[0]?.endpoint ?? 'VOTER']);
+  const commands = learners.map(
+    ({ learnerId = 'ID' }) => `\`etcdctl --endpoints ${endpoint} member promote ${learnerId}\``,
+  );
+  const down = learners.filter(({ state }) => state !== 'ok');
+  const first = down.length === 0 ? 'Run' : `Start ${names(down)}, and then run`;
+  return `A learner refuses the requests of clients. ${first} ${listed(commands)}. To keep a spare learner, remove it from the endpoints of every client instead.`;
+}
+
+function names(members: readonly Member[]): string {
+  return listed(members.map(({ id }) => id));
+}
