@@ -70,7 +70,7 @@ export const ERROR_CATALOGUE = {
   E_DENIED: {
     title: 'Access was denied',
     exit: EXIT.usage,
-    hint: 'Check the credentials; nothing was changed.',
+    hint: 'Check the credentials.',
   },
   E_BAD_PLAN: {
     title: 'The plan file cannot be used',

@@ -28,8 +28,9 @@ import { missingFlags } from './consent.ts';
 import { openEvidence } from './evidence.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, isRestatePlan, type Plan, type RestateKind } from './plan.ts';
-import type { Journal, RunHead, RunOutcome } from './runs/journal.ts';
-import type { OpenRun, RunStore } from './runs/store.ts';
+import { explainFailure } from './runs/effect.ts';
+import type { Journal, RunHead, RunOutcome, StepReport } from './runs/journal.ts';
+import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
 import { listActions, type StepLister } from './steps.ts';
 
 /** The part of the application that planning and applying need. */
@@ -174,7 +175,7 @@ export async function applyPlan<P extends Plan>(
   if (begun === undefined) return print(app, await runPlan(app, connection, { ...saved, consent }, kind));
   app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
   const run = await app.runs(connection.config).resume(begun);
-  return print(app, await carryOut(app, connection, { saved, kind, run }));
+  return print(app, await carryOut(app, connection, { saved, kind, run, isResumed: true }));
 }
 
 /** Resumes a run that was killed or stopped. The operator already consented when the run started. */
@@ -187,7 +188,7 @@ export async function resumeRun<P extends Plan>(
   showPlan(app, connection, saved, kind);
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
   const run = await app.runs(connection.config).resume(runId);
-  return print(app, await carryOut(app, connection, { saved, kind, run }));
+  return print(app, await carryOut(app, connection, { saved, kind, run, isResumed: true }));
 }
 
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
@@ -218,7 +219,7 @@ export async function runPlan<P extends Plan>(
 async function carryOut<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { saved, kind, run }: { saved: SavedPlan<P>; kind: PlanKind<P>; run: OpenRun },
+  { saved, kind, run, isResumed }: { saved: SavedPlan<P>; kind: PlanKind<P>; run: OpenRun; isResumed?: true },
 ): Promise<Done> {
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
@@ -229,14 +230,17 @@ async function carryOut<P extends Plan>(
   // Register this before any step runs, so that an interrupt also ends the run in the journal and releases the lock.
   app.defer(finish);
   let applied: Applied;
+  let earlier: readonly StepReport[] = [];
   try {
+    if (isResumed) earlier = listSteps((await app.runs(connection.config).show(run.runId)).records);
     applied = await kind.apply(saved.plan, await openDeps(app, connection, { saved, run }));
     outcome = 'done';
   } catch (error) {
-    outcome = isRefused(error, run.journal) ? 'refused' : 'failed';
+    const failure = explainFailure(error, { ...run, steps: kind.steps(saved.plan).steps, earlier });
+    outcome = failure.outcome;
     if (outcome === 'failed' && app.isLed !== true)
       app.reporter.warn(`Run ${run.runId} stopped. Resume it with \`vlog-dr runs resume ${run.runId}\`.`);
-    throw error;
+    throw failure.error;
   } finally {
     await finish();
   }
@@ -260,15 +264,6 @@ function textAfter(
     text: `${pasteable(text, flags)}\nThe logs are now in ${into}. Set it as the MetaStore in the configuration of this machine and of every client.`,
     next: pasteable(adviceText(next), flags),
   };
-}
-
-/**
- * Whether the plan was out of date before any step completed. It will not become valid again, so there is nothing to
- * resume.
- */
-function isRefused(error: unknown, journal: Journal): boolean {
-  const isOutOfDate = error instanceof DrError && error.code === 'E_PLAN_OUT_OF_DATE';
-  return isOutOfDate && journal.report().every(({ outcome }) => outcome !== 'done');
 }
 
 /** `assertSameCluster` has already checked that the plan's kind matches the connection's engine. */

@@ -11,6 +11,8 @@ export interface Step<Context> {
   /** Unique within a run, and stored in journals, so it must not change between releases. */
   readonly name: string;
   readonly describe: string;
+  /** The step changes neither the cluster nor a repository, so an error after it may still say that nothing was changed. */
+  readonly isReadOnly?: true;
   /** Decides at run time whether the step is run. The plan marks such a step "if needed". */
   readonly isNeeded?: (context: Context) => boolean;
   readonly run: (context: Context) => Promise<unknown>;

@@ -121,9 +121,9 @@ function describeEffect({ failure }: PortError): string {
     case 'outcomeUnknown':
       return 'The last step may or may not have taken effect; all earlier steps did.';
     case 'corrupt':
-      return 'The damaged data was not used, and nothing was changed.';
+      return 'The damaged data was not used.';
     default:
-      return 'The last step was not performed, and nothing in storage was harmed.';
+      return 'That request had no effect.';
   }
 }
 

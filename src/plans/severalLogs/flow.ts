@@ -14,7 +14,8 @@ import type { LogServer } from '../../log/LogServer.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
 import { type Draft, hasWork } from '../plan.ts';
-import { forLog, type Procedure, runProcedure } from '../steps.ts';
+import { listChanges, withdrawUnchanged } from '../runs/effect.ts';
+import { forLog, listActions, type Procedure, runProcedure } from '../steps.ts';
 import {
   type LogPlan,
   planSeveral,
@@ -179,14 +180,18 @@ async function applyPart<P extends LogPlan>(
   input: Applying<P>,
 ): Promise<SeveralLogsResult> {
   const { logId } = input.plan;
+  const procedure = verb.steps(input.plan);
+  const steps = forLog(logId, procedure.steps);
   try {
-    const { steps, result } = verb.steps(input.plan);
-    const isClean = verb.isClean(await runProcedure({ steps: forLog(logId, steps), result }, input));
+    const isClean = verb.isClean(await runProcedure({ ...procedure, steps }, input));
     return { logId, outcome: isClean ? 'done' : 'attention' };
   } catch (error) {
     if (!(error instanceof DrError) && !isPortError(error)) throw error;
     const code = error instanceof DrError ? { code: error.code } : {};
-    return { logId, outcome: 'failed', ...code, message: error.message };
+    const own = new Set(listActions(steps).map(({ step }) => step));
+    const isChanged = listChanges(steps, input.journal.report()).some(({ step }) => own.has(step));
+    const message = isChanged ? withdrawUnchanged(error.message) : error.message;
+    return { logId, outcome: 'failed', ...code, message };
   }
 }
 

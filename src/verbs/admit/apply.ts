@@ -17,6 +17,7 @@ function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedur
     steps: [
       {
         name: 'check the plan',
+        isReadOnly: true,
         describe: 'Check that nothing has changed since the plan was made.',
         run: assertHolds,
       },

@@ -36,6 +36,7 @@ function reconfigureSteps(
     steps: [
       {
         name: 'check the plan',
+        isReadOnly: true,
         describe: `Check that loglet ${last.logletId} is still the last one.`,
         run: assertLast,
       },

@@ -38,6 +38,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
     steps: [
       {
         name: 'check the plan',
+        isReadOnly: true,
         describe: 'Check that nothing has changed since the plan was made.',
         run: async ({ cluster, plan }) => {
           await assertHolds(cluster, plan);

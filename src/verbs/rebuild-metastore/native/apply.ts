@@ -104,6 +104,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
     steps: [
       {
         name: 'check the plan',
+        isReadOnly: true,
         describe: 'Check that nothing has changed since the plan was made.',
         run: assertPlanHolds,
       },

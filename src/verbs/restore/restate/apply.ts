@@ -70,6 +70,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
     steps: [
       {
         name: 'look again',
+        isReadOnly: true,
         describe: 'Continue only if no node has started serving calls since the plan was made.',
         run: assertNoOtherCluster,
       },

@@ -1,0 +1,78 @@
+import { toDrError } from '../../cli/terminal/failure.ts';
+import { DrError } from '../../core/errors.ts';
+import { capital } from '../../core/logNames.ts';
+import type { Steps } from '../steps.ts';
+import type { Journal, StepReport } from './journal.ts';
+
+/**
+ * The code that throws an error knows only its own call, and is often shared between planning and applying. Only the
+ * journal knows what the run did before, so it has the last word on whether anything was changed.
+ */
+
+interface FailedRun {
+  readonly journal: Journal;
+  readonly steps: Steps<never>;
+  /** The steps that were begun before the run was resumed. */
+  readonly earlier: readonly StepReport[];
+}
+
+/**
+ * Returns the outcome of a run that threw, and the error to report. A run is `refused` if its plan was out of date
+ * before any step completed. Such a plan will not become valid again, so there is nothing to resume.
+ */
+export function explainFailure(
+  error: unknown,
+  { journal, steps, earlier }: FailedRun,
+): { readonly outcome: 'refused' | 'failed'; readonly error: unknown } {
+  const journaled = [...new Map([...earlier, ...journal.report()].map((one) => [one.step, one])).values()];
+  const isRefused =
+    error instanceof DrError &&
+    error.code === 'E_PLAN_OUT_OF_DATE' &&
+    listChanges(steps, earlier).length === 0 &&
+    journaled.every(({ outcome }) => outcome !== 'done');
+  if (isRefused) return { outcome: 'refused', error };
+  const changes = listChanges(steps, journaled);
+  return {
+    outcome: 'failed',
+    error: changes.length === 0 ? error : withChanges(toDrError(error), journal.runId, changes),
+  };
+}
+
+/** The journal's steps that have changed something, or may have. A step that the list does not know counts as one. */
+export function listChanges(steps: Steps<never>, journaled: readonly StepReport[]): StepReport[] {
+  const readOnly = new Set(listReadOnly(steps));
+  return journaled.filter(({ step }) => !readOnly.has(step));
+}
+
+function listReadOnly(steps: Steps<never>): string[] {
+  return steps.flatMap((step) => {
+    if (!step) return [];
+    return [...('name' in step && step.isReadOnly ? [step.name] : []), ...listReadOnly(step.inner ?? [])];
+  });
+}
+
+/** Removes the statements that nothing was changed. */
+export function withdrawUnchanged(text: string): string {
+  return text
+    .replace(/ ?(Nothing was (changed|written)|The nodes were not changed)\./g, '')
+    .replace(/Nothing was changed; (\w)/g, (_, letter: string) => capital(letter))
+    .replace(/(;|, and) nothing was (changed|written)\./g, '.')
+    .trim();
+}
+
+/** Returns the error with what the journal says about these changes, of which there must be at least one. */
+function withChanges(error: DrError, runId: string, changes: readonly StepReport[]): DrError {
+  const done = changes.filter(({ outcome }) => outcome === 'done');
+  const [last, open] = [done.at(-1), changes.findLast(({ outcome }) => outcome !== 'done')];
+  const sentences = [
+    withdrawUnchanged(error.message),
+    last && `Run ${runId} completed its steps up to "${last.step}", and their changes remain in effect.`,
+    open && `The step "${open.step}" did not finish, and may have taken effect in part.`,
+  ];
+  return new DrError(error.code, {
+    message: sentences.filter(Boolean).join(' '),
+    hint: withdrawUnchanged(error.hint),
+    context: { ...error.context },
+    cause: error,
+  });
+}
