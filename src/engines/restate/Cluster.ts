@@ -1,4 +1,5 @@
 import type { RegisterSet } from '../../core/registerSet.ts';
+import type { Capabilities } from '../../core/restate/compatibility.ts';
 import type {
   DigestRange,
   NodeEvidence,
@@ -139,6 +140,10 @@ export interface RestateCluster {
   settings(): Promise<readonly NodeSettings[]>;
   /** Whether the answering node is configured with a partition snapshot repository. Never returns its location. */
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'>;
+  /** The snapshot destinations of the nodes that have one; `undefined` if unknown. They may contain secrets. */
+  snapshotDestinations(): Promise<readonly string[] | undefined>;
+  /** A node reports these even before it has joined a cluster. */
+  capabilities(address: string): Promise<Capabilities>;
   /** The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions nothing. */
   defaultFeatures(): Promise<readonly string[] | undefined>;
   /** The sequencers of the loglets that nodes have in memory. */

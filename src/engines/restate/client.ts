@@ -24,6 +24,11 @@ export interface Call {
 
 /** Registers with many chains are large. */
 const MESSAGE_BYTES = 256 * 1024 * 1024;
+/**
+ * A node sends at most one window of data for each round trip. HTTP/2's default of 64 KiB would limit a link with 50 ms
+ * of delay to 1.3 MB/s.
+ */
+const WINDOW_BYTES = 16 * 1024 * 1024;
 const PACKAGE = 'restate';
 
 /**
@@ -88,6 +93,14 @@ export class RestateClient {
     return replies;
   }
 
+  /** The names in one enumeration of a node's API; none if its version lacks the enumeration. */
+  async listEnum(address: string, name: string): Promise<string[]> {
+    const definition = (await this.#loadDefinitions(address))[`${PACKAGE}.${name}`] as
+      | { readonly type: { readonly value?: readonly { readonly name: string }[] } }
+      | undefined;
+    return definition?.type.value?.map((value) => value.name) ?? [];
+  }
+
   close(): void {
     for (const { client } of this.#clients.values()) client.close();
     this.#clients.clear();
@@ -148,6 +161,7 @@ function openChannel({ dialled, tls }: Endpoint): Client {
   return new Client(path === undefined ? hostAndPort(dialled) : `unix:${path}`, channelCredentials(tls), {
     'grpc.max_receive_message_length': MESSAGE_BYTES,
     'grpc.max_send_message_length': MESSAGE_BYTES,
+    'grpc-node.flow_control_window': WINDOW_BYTES,
     // Keep the backoff short, so that a node is reachable as soon as it comes back.
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 1_000,

@@ -29,6 +29,7 @@ import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
 import { addressesIn, askDefaultFeatures, askFirstAble, observeNode, onceEach, readIdent } from './nodes.ts';
 import { provisionWithoutPartitions } from './provision.ts';
+import { readCapabilities } from './revive/requirements.ts';
 import {
   askTables,
   listAliveNodes,
@@ -37,6 +38,7 @@ import {
   readPartitions,
   readReplicas,
   readSequencers,
+  snapshotDestinations,
   snapshotRepository,
 } from './sql.ts';
 
@@ -213,6 +215,14 @@ export class GrpcRestateCluster implements RestateCluster {
 
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'> {
     return snapshotRepository(this.#query);
+  }
+
+  snapshotDestinations(): Promise<readonly string[] | undefined> {
+    return snapshotDestinations(this.#query);
+  }
+
+  capabilities(address: string): ReturnType<RestateCluster['capabilities']> {
+    return readCapabilities((name) => this.#client.listEnum(normalAddress(address), name));
   }
 
   defaultFeatures(): Promise<readonly string[] | undefined> {

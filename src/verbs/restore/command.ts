@@ -11,6 +11,7 @@ import { observeAndPlan } from './log/observe.ts';
 import { planRestorePoint, restorePointKind } from './native/apply.ts';
 import { observePoint } from './native/observe.ts';
 import { restoreFromRepository, usesVolumes } from './repository/command.ts';
+import { seeingUnlisted } from './repository/lineage.ts';
 import { planRestore, restoreRegistersKind } from './restate/apply.ts';
 import { observeForRestore } from './restate/observe.ts';
 
@@ -22,9 +23,10 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
   const point = options.text('to');
   if ((point === undefined) === (name === undefined))
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
-  const connection = await app.connectAny({ create: point !== undefined });
+  const connection = await app.connectAny({ create: point !== undefined && !options.flag('asCopy') });
   if (connection.engine === 'restate') {
-    if (point !== undefined) return await restoreRestateToPoint(app, connection, point, options);
+    if (point !== undefined)
+      return await restoreRestateToPoint(app, seeingUnlisted(connection), point, options);
     throw usageError(
       'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. `vlog-dr restore-point list` shows the points.',
     );
@@ -32,9 +34,14 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
   if (
     options.text('from') !== undefined ||
     options.flag('nearestProven') ||
-    options.texts('acceptUnproven').length > 0
+    options.flag('asCopy') ||
+    ['acceptUnproven', 'acceptRunning', 'mapDeployment', 'mapKafka'].some(
+      (key) => options.texts(key).length > 0,
+    )
   )
-    throw usageError('--from, --nearest-proven and --accept-unproven apply only to Restate.');
+    throw usageError(
+      '--from, --nearest-proven, --accept-unproven, --accept-running, --as-copy and its mappings apply only to Restate.',
+    );
   if (name === undefined) return await restoreToPoint(app, connection, point ?? '', options);
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
   const plan = await observeAndPlan(dataDeps(connection), parseLogId(name), acceptLoss);

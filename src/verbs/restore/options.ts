@@ -7,11 +7,12 @@ export const restore: readonly CommandSpec<App>[] = [
     args: '[LOG]',
     summary: 'restore lost segments, or a whole cluster, from the repository',
     description:
-      'With LOG, it makes the segments that no server can supply readable from their backup. With --to, it restores all logs to a restore point, into a new, empty cluster. A Restate cluster can also be restored to any archived moment, or onto copies of its volumes. Without --apply, it only prints the plan.',
+      'With LOG, it makes the segments that no server can supply readable from their backup. With --to, it restores all logs to a restore point, into a new, empty cluster. A Restate cluster can also be restored to any archived moment, or onto copies of its volumes. A restore from the repository is refused while the old cluster shows signs of life; --as-copy restores a staging copy beside it. Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr restore orders --apply',
       'vlog-dr restore --to latest --apply',
       'vlog-dr restore --to 2026-03-01T14:05:00Z --nearest-proven --apply',
+      'vlog-dr restore --config staging.yaml --to latest --as-copy --map-deployment http://orders:9080=http://orders.staging:9080',
     ],
     options: [
       ['--to <POINT>', 'the restore point: a name, an id or `latest`; for Restate also a time'],
@@ -24,6 +25,25 @@ export const restore: readonly CommandSpec<App>[] = [
       [
         '--from <SOURCE>',
         'Restate: `repository` or `volumes` (default: the repository if the nodes are empty)',
+      ],
+      [
+        '--as-copy',
+        'Restate: restore a copy without deployments and subscriptions, and only read the repository',
+      ],
+      [
+        '--map-deployment <OLD=NEW>',
+        'with --as-copy: keep the deployment with this id or address, at a new address',
+        'repeat',
+      ],
+      [
+        '--map-kafka <CLUSTER=BROKERS>',
+        'with --as-copy: keep the subscriptions to this Kafka cluster, on other brokers',
+        'repeat',
+      ],
+      [
+        '--accept-running <FINGERPRINT>',
+        'Restate: restore although this related cluster may still be running',
+        'repeat',
       ],
       ['--lost <NODE>', 'Restate: a node for which there is no volume copy', 'repeat'],
       ['--accept-loss <LOG>', 'give up entries of this log that are not in the repository either', 'repeat'],

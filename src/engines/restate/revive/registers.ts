@@ -1,5 +1,6 @@
 import { DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
+import { PROVISIONING_ADVICE } from '../../../core/restate/autoProvision.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import type { Placement } from '../../../core/restate/newCluster.ts';
 import { type FoundSet, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
@@ -49,11 +50,14 @@ export async function provisionEmpty(
 ): Promise<bigint> {
   const { deps, clock } = context;
   await retry(clock, RETRYING, () => deps.cluster.provision(address, PLACEHOLDER), isWorthRetrying);
-  const table = await retry(clock, RETRYING, () => deps.cluster.registers.get(PARTITIONS));
+  // If something else provisions the nodes at the same moment, its partition table may not be written yet.
+  const readTable = () => retry(clock, RETRYING, () => deps.cluster.registers.get(PARTITIONS));
+  const table = await pollUntil(clock, RETRYING, readTable);
   if ((decodedOrUndefined(table, decodePartitionTable)?.partitions.length ?? 0) > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: 'The new nodes were provisioned with partitions of their own. Nothing was written to them.',
-      hint: 'Start them again with empty data directories and `auto-provision = false`, and plan again.',
+      message:
+        'Something else has provisioned the new nodes, with partitions of their own. No data was restored.',
+      hint: `${PROVISIONING_ADVICE} Then start the nodes with empty data directories, and plan again.`,
     });
   // A node fetches the deployments when it joins, and only every ten seconds after that, so they are written first.
   for (const key of [SCHEMA, RULES]) {

@@ -6,7 +6,8 @@ import { causeOf, DrError } from '../../../core/errors.ts';
 import { toServerId } from '../../../core/restate/values.ts';
 import { setBackupDeps } from '../../../engines/backups.ts';
 import { replaceFingerprint } from '../../../engines/config/fingerprint.ts';
-import { saveSet, takeSet } from '../../../engines/restate/backup.ts';
+import { restateDeps } from '../../../engines/connection.ts';
+import { isolateRegisters } from '../../../engines/restate/revive/copySchema.ts';
 import {
   awaitMembers,
   provisionEmpty,
@@ -22,7 +23,6 @@ import { handOverRuns } from '../../../plans/runs/directory.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../plans/steps.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
-import { writeOrigin } from '../../../repository/restateBases/origins.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
@@ -31,10 +31,18 @@ import { needsAttention } from '../../rebuild-metastore/restate/applicationText.
 import { checkMessages } from '../../rebuild-metastore/restate/messages.ts';
 import { type ApplicationResult, applicationResultSchema } from '../../rebuild-metastore/restate/schema.ts';
 import { restoredLogsStepSchema } from '../restate/plan.ts';
+import { assertCompatible, assertOldClusterStopped, assertStillEmpty, checkStartedNodes } from './checks.ts';
+import { assertOwnDestination } from './copy.ts';
+import { seeingUnlisted } from './lineage.ts';
 import { type Loading, layOut, type Members, membersStepSchema, openSource, storeRecords } from './load.ts';
-import { draftRestoreCluster, findObstacles, type RestoreClusterPlan, type RestoredCluster } from './plan.ts';
-import { observeNodes, withDestination } from './target.ts';
-import { restoreClusterText, restoredClusterText } from './text.ts';
+import {
+  ACCEPT_UNPROVEN,
+  draftRestoreCluster,
+  type RestoreClusterPlan,
+  type RestoredCluster,
+} from './plan.ts';
+import { backUp, recordOrigin, recordUnlisted } from './record.ts';
+import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
 interface Restoring extends Loading {
   readonly plan: RestoreClusterPlan;
@@ -56,9 +64,11 @@ interface Restoring extends Loading {
 function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, RestoredCluster> {
   const [fingerprint, configUpdated] = [stepResult(z.string()), stepResult(z.boolean())];
   const [members, tails] = [stepResult(membersStepSchema), stepResult(restoredLogsStepSchema)];
+  const [hasOrigin, hasBackup] = [stepResult(z.boolean()), stepResult(z.boolean().default(true))];
   const application = new StepResult<ApplicationResult>(applicationResultSchema);
   const isServing = (): boolean => tails.value.every(({ writable }) => writable);
   const { destination, nodes } = plan;
+  const isCopy = plan.copy !== undefined;
   return {
     steps: [
       destination !== undefined && {
@@ -66,17 +76,41 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe: `Verify the snapshots, and copy them into new directories of ${destination}.`,
         run: copySnapshots,
       },
-      { name: 'look again', describe: 'Continue only if the nodes are still empty.', run: assertStillEmpty },
+      {
+        name: 'look again',
+        describe: `Continue only if the nodes are still empty${isCopy ? '' : ', and the old cluster shows no sign of life'}.`,
+        isReadOnly: true,
+        run: lookAgain,
+      },
       ...nodes.map(
         ({ start }) =>
           start !== undefined &&
           nodeStep(start, `start ${start}`, `Start ${start}.`, (control, node) => control.start(node)),
       ),
+      nodes.some(({ start }) => start !== undefined) && {
+        name: 'check the versions',
+        describe: 'Continue only if the started nodes run a version of Restate that can load the backup.',
+        isReadOnly: true,
+        run: checkStartedNodes,
+      },
       fingerprint.from({
         name: 'provision',
-        describe: 'Provision a cluster without partitions, with a new fingerprint and the old deployments.',
+        describe: `Provision a cluster without partitions, with a new fingerprint and ${isCopy ? 'only the mapped' : 'the old'} deployments.`,
         run: provision,
       }),
+      !isCopy &&
+        hasOrigin.from({
+          name: 'record the origin',
+          describe:
+            'Link the new cluster to the earlier backups. The restore continues if the repository is read-only.',
+          run: (input: Restoring) => recordOrigin(input, fingerprint.value),
+        }),
+      isCopy &&
+        destination !== undefined && {
+          name: 'record the copy',
+          describe: `Note in ${destination} that it belongs to a copy, so that a later copy can reuse it.`,
+          run: (input) => recordUnlisted(input, fingerprint.value),
+        },
       members.from({
         name: 'await the nodes',
         describe: 'Wait until every node has joined.',
@@ -101,14 +135,21 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       },
       {
         name: 'write partitions',
-        describe: 'Write the partition table. The partitions start, and call the deployments.',
-        run: (input) => writePartitions(input, layOut(input, members.value)),
+        describe: `Write the partition table. The partitions start, and call the ${isCopy ? 'mapped ' : ''}deployments.`,
+        run: async (input) => {
+          // Storing the records can take long, and a run may be resumed much later.
+          if (isCopy) await assertOwnDestination(input.deps, destination);
+          await assertOldClusterStopped(input);
+          await writePartitions(input, layOut(input, members.value));
+        },
       },
-      {
-        name: 'back up',
-        describe: 'Back up the registers of the new cluster.',
-        run: (input) => backUp(input, BigInt(fingerprint.value)),
-      },
+      !isCopy &&
+        hasBackup.from({
+          name: 'back up',
+          describe: 'Back up the registers of the new cluster.',
+          isNeeded: () => hasOrigin.value,
+          run: (input: Restoring) => backUp(input, fingerprint.value),
+        }),
       tails.from({
         name: 'verify',
         describe: 'Call every partition as a client does, until it has applied its log and answers.',
@@ -134,15 +175,17 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
             `No new snapshots were taken: ${causeOf(error)} Run \`restatectl snapshots create\`.`,
           ),
       },
-      configUpdated.from({
-        name: 'update configuration',
-        describe: 'Write the new fingerprint into the configuration file of vlog-dr.',
-        run: (input: Restoring) => updateConfiguration(input, fingerprint.value),
-      }),
+      !isCopy &&
+        configUpdated.from({
+          name: 'update configuration',
+          describe: 'Write the new fingerprint into the configuration file of vlog-dr.',
+          run: (input: Restoring) => updateConfiguration(input, fingerprint.value),
+        }),
     ],
     result: (input) => ({
       fingerprint: fingerprint.value,
-      configUpdated: configUpdated.value,
+      configUpdated: configUpdated.optional ?? false,
+      backedUp: hasBackup.optional ?? false,
       replication: layOut(input, members.value).placement.logReplication,
       partitions: tails.value,
       application: application.optional ?? {},
@@ -158,16 +201,9 @@ export function patienceFor({ logs }: Pick<RestoreClusterPlan, 'logs'>): number 
   );
 }
 
-async function assertStillEmpty({ deps, old, plan }: Restoring): Promise<void> {
-  const target = await withDestination(deps, await observeNodes(deps, old), old);
-  const obstacles = findObstacles(target, deps.name);
-  if (target.destination !== plan.destination)
-    obstacles.push('`partitionSnapshots` has changed since the plan was made.');
-  if (obstacles.length > 0)
-    throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `${obstacles.join(' ')} The nodes were not changed.`,
-      hint: 'Plan again.',
-    });
+async function lookAgain(input: Restoring): Promise<void> {
+  await assertStillEmpty(input);
+  await assertOldClusterStopped(input);
 }
 
 /** The copy can take long, so the nodes and the destination are checked both before and after it. */
@@ -177,17 +213,9 @@ async function copySnapshots(input: Restoring): Promise<void> {
 }
 
 async function provision(input: Restoring): Promise<string> {
-  const { plan, old, backups, clock } = input;
+  const { plan, old } = input;
   const address = plan.nodes[0]?.address ?? '';
-  const fingerprint = String(await provisionEmpty(input, { address, old, plannedAt: plan.plannedAt }));
-  const source = { fingerprint: plan.source.fingerprint, at: plan.at };
-  await writeOrigin(backups.repository, {
-    fingerprint,
-    replaces: plan.cluster.id,
-    source,
-    restoredAt: clock.now(),
-  });
-  return fingerprint;
+  return String(await provisionEmpty(input, { address, old, plannedAt: plan.plannedAt }));
 }
 
 async function awaitNodes(input: Restoring): Promise<Members> {
@@ -196,6 +224,8 @@ async function awaitNodes(input: Restoring): Promise<Members> {
     input,
     plan.nodes.map(({ address }) => address),
   );
+  assertCompatible(input.old, members);
+  if (plan.copy !== undefined) await assertOwnDestination(deps, plan.destination);
   if (plan.logs.some(({ from }) => from > 1n) && (await deps.cluster.snapshotRepository()) === 'none')
     throw new DrError('E_CONFIG', {
       message:
@@ -210,11 +240,6 @@ function staging({ source, deps: { partitionSnapshots: destination }, journal }:
   throw new DrError('E_CONFIG', {
     message: 'The plan needs `partitionSnapshots`, and the configuration no longer has it.',
   });
-}
-
-async function backUp({ deps: { cluster, name }, backups }: Restoring, fingerprint: bigint): Promise<void> {
-  const expected = { name, fingerprint };
-  await saveSet({ cluster, backups, expected }, await takeSet(cluster, expected));
 }
 
 async function checkApplication(
@@ -253,7 +278,7 @@ export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
   text: restoreClusterText,
   next: (plan, typed) => {
     if (plan.decision === 'refuse' && plan.nodes.length === 0) return undefined;
-    const offersProven = plan.nearestProven !== undefined && plan.given.length === 0;
+    const offersProven = plan.nearestProven !== undefined && !plan.given.includes(ACCEPT_UNPROVEN);
     return offersProven ? sameCommand(typed, '--nearest-proven') : nextByDecision(plan, typed);
   },
   refuseUnlessApplicable: (plan) =>
@@ -261,20 +286,28 @@ export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
       plan,
       plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE',
       (missing) =>
-        `${plan.nearestProven === undefined ? 'Accept' : 'Add --nearest-proven to restore a proven cut, or accept'} the assumption about the clocks with ${missing.join(' ')}.`,
+        missing.every((flag) => flag === ACCEPT_UNPROVEN)
+          ? `${plan.nearestProven === undefined ? 'Accept' : 'Add --nearest-proven to restore a proven cut, or accept'} the assumption about the clocks with ${missing.join(' ')}.`
+          : `Remove the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
     ),
-  apply: async (plan, { connection, journal, deps, clock }) => {
-    const { backups } = setBackupDeps(connection);
+  apply: async (plan, { connection: plain, journal, clock }) => {
+    const connection = seeingUnlisted(plain);
+    const [deps, { backups }] = [restateDeps(connection), setBackupDeps(connection)];
     const { reporter, config } = connection;
     const opened = await openSource(backups, plan.source);
-    const input = { ...opened, plan, journal, deps, clock, backups, reporter, config };
+    const old = plan.copy ? isolateRegisters(opened.old, plan.copy, plan.plannedAt) : opened.old;
+    const input = { ...opened, old, plan, journal, deps, clock, backups, reporter, config };
     const restored = await runProcedure(restoreSteps(plan), input);
     const isWhole =
       restored.partitions.every(({ writable }) => writable) && !needsAttention(restored.application);
     return {
       results: restored,
       text: restoredClusterText(plan, restored, config.file),
-      next: isWhole ? nextCommand('restore-point create') : undefined,
+      next: plan.copy
+        ? COPY_ADVICE
+        : isWhole && restored.backedUp
+          ? nextCommand('restore-point create')
+          : undefined,
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },

@@ -2,6 +2,9 @@ import { type Options, usageError } from '../../../cli/options.ts';
 import type { ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
+import { isolateRegisters } from '../../../engines/restate/revive/copySchema.ts';
+import { findClusterSigns } from '../../../engines/restate/revive/oldCluster.ts';
+import { readRequirements } from '../../../engines/restate/revive/requirements.ts';
 import { SnapshotDamage } from '../../../engines/restate/revive/snapshots.ts';
 import { openPoints } from '../../../engines/restorePoints.ts';
 import { finishPlan, type PlanApp } from '../../../plans/flow.ts';
@@ -9,6 +12,9 @@ import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts
 import { unknownPoint } from '../../../repository/snapshots/restorePoints.ts';
 import { setOf } from '../restate/copies.ts';
 import { planRestoreCluster, restoreClusterKind } from './apply.ts';
+import { describeSearch } from './checks.ts';
+import { parseCopyRequest, resolveMapping } from './copy.ts';
+import { withDestination } from './destination.ts';
 import {
   findClusterAt,
   findPoint,
@@ -18,7 +24,7 @@ import {
   selectPoint,
   selectTime,
 } from './select.ts';
-import { observeNodes, withDestination } from './target.ts';
+import { observeNodes } from './target.ts';
 
 /**
  * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from` says
@@ -35,7 +41,10 @@ export async function usesVolumes(
   const hasVolumeFlags =
     from === 'volumes' || options.texts('lost').length + options.texts('acceptLoss').length > 0;
   const hasRepositoryFlags =
-    from === 'repository' || options.flag('nearestProven') || parseTime(wanted) !== undefined;
+    from === 'repository' ||
+    options.flag('nearestProven') ||
+    parseCopyRequest(options) !== undefined ||
+    parseTime(wanted) !== undefined;
   if (hasVolumeFlags && hasRepositoryFlags)
     throw usageError(
       '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. A restore from the repository needs empty nodes.',
@@ -109,11 +118,26 @@ export async function restoreFromRepository(
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
   const deps = restateDeps(connection);
   const nearestProven = options.flag('nearestProven');
+  const copyRequest = parseCopyRequest(options);
   const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
-    const target = await withDestination(deps, await observeNodes(deps, old), old);
+    const cluster = { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name };
+    const copy = copyRequest && resolveMapping(old, copyRequest);
+    const observed = await observeNodes(deps, old);
+    const empty = observed.nodes.filter(({ state }) => state === 'empty');
+    const search = describeSearch({ cluster, source: selection.source }, old, empty);
+    const life = copy ? undefined : await findClusterSigns({ deps, clock: app.clock }, search);
+    // A saved plan may be applied with other credentials, and a running cluster's destination is never written.
+    const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
+    const use = { old, isCopy: copy !== undefined, testsWriting };
+    const target = await withDestination(deps, observed, use);
+    const plannedAt = Math.floor(app.clock.now() / 1_000);
     const plan = planRestoreCluster(selection, target, {
-      cluster: { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name },
-      plannedAt: Math.floor(app.clock.now() / 1_000),
+      cluster,
+      plannedAt,
+      copy,
+      life,
+      requirements: readRequirements(copy ? isolateRegisters(old, copy, plannedAt) : old),
+      acceptRunning: options.texts('acceptRunning'),
       isSigned: deps.backups?.repository.signed !== undefined,
       acceptUnproven: accepted.length > 0,
     });

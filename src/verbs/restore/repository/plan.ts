@@ -1,5 +1,13 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, pointIdSchema, positionSchema } from '../../../core/codec/common.ts';
+import { PROVISIONING_ADVICE } from '../../../core/restate/autoProvision.ts';
+import { acceptRunning, type ClusterSign, judgeSigns } from '../../../core/restate/clusterSigns.ts';
+import {
+  type Candidate,
+  findIncompatibilities,
+  listVersionAssumptions,
+  type Requirements,
+} from '../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
 import type { Replication } from '../../../core/restate/values.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
@@ -8,6 +16,11 @@ import { pointNameSchema } from '../../../repository/snapshots/restorePoint.ts';
 import { applicationResultSchema, restateLogResultSchema } from '../../rebuild-metastore/restate/schema.ts';
 
 const timeSchema = z.number().int().min(0);
+const mappedSchema = z.strictObject({
+  id: z.string(),
+  from: z.string().exactOptional(),
+  to: z.string().exactOptional(),
+});
 
 /** `restore --to` for a Restate cluster whose data comes from the repository, onto empty nodes. */
 export const restoreClusterPlanSchema = z.strictObject({
@@ -31,6 +44,14 @@ export const restoreClusterPlanSchema = z.strictObject({
     /** The key of the backup that has the deployments, if it is later than the base. */
     registers: z.string().exactOptional(),
   }),
+  /** The versions of Restate that the old nodes ran, and the features of their cluster. */
+  restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
+  /** Present with `--as-copy`. The copy has only the deployments and Kafka clusters that are mapped `to` another address. */
+  copy: z
+    .strictObject({ deployments: z.array(mappedSchema), kafkaClusters: z.array(mappedSchema) })
+    .exactOptional(),
+  /** The state of the old clusters' archives, by fingerprint. An archive that keeps changing shows that its cluster runs. */
+  archiveMarks: z.record(z.string(), z.string()).exactOptional(),
   /** Restate's snapshot destination, from which the new nodes load the snapshots. */
   destination: z.string().exactOptional(),
   /** The time of planning, in seconds. Epochs and versions start here, above those in the restored records. */
@@ -56,6 +77,8 @@ const restoredSchema = z.object({
   fingerprint: z.string(),
   /** Whether the configuration file now names the new fingerprint. */
   configUpdated: z.boolean(),
+  /** Whether the repository has the origin and the registers of the new cluster. */
+  backedUp: z.boolean(),
   replication: replicationSchema,
   partitions: z.array(restateLogResultSchema.pick({ logId: true, tail: true, writable: true, detail: true })),
   application: applicationResultSchema,
@@ -75,7 +98,7 @@ export type Selection = Pick<
   readonly warnings: readonly string[];
 };
 
-export interface TargetNode {
+export interface TargetNode extends Omit<Candidate, 'name'> {
   readonly address: string;
   /** The node's name in the configuration. */
   readonly name?: string;
@@ -103,9 +126,17 @@ interface Request {
   readonly plannedAt: number;
   readonly isSigned: boolean;
   readonly acceptUnproven: boolean;
+  /** The fingerprints that were given with `--accept-running`. */
+  readonly acceptRunning: readonly string[];
+  readonly requirements: Requirements;
+  readonly copy?: RestoreClusterPlan['copy'] | undefined;
+  /** The signs of life of the old clusters. A copy does not look for them. */
+  readonly life?:
+    | { readonly signs: readonly ClusterSign[]; readonly marks: Readonly<Record<string, string>> }
+    | undefined;
 }
 
-const ACCEPT_UNPROVEN = '--accept-unproven cluster';
+export const ACCEPT_UNPROVEN = '--accept-unproven cluster';
 
 /** Plans the restore of a cluster onto empty nodes. Pure. */
 export function draftRestoreCluster(
@@ -114,12 +145,23 @@ export function draftRestoreCluster(
   request: Request,
 ): Draft<RestoreClusterPlan> {
   const { replication: _replication, warnings, ...selected } = selection;
+  const { requirements, copy, life } = request;
+  const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const obstacles = [
+    ...running.obstacles,
     ...findObstacles(target, request.cluster.name),
+    ...findIncompatibilities(requirements, listCandidates(target)),
     ...findMissingDestination(selection, target),
   ];
-  const needs = listOf(selection.proof === undefined && ACCEPT_UNPROVEN);
-  const given = request.acceptUnproven ? needs : [];
+  const needs = listOf(
+    selection.proof === undefined && ACCEPT_UNPROVEN,
+    ...running.doubts.map(({ need }) => need),
+  );
+  const accepted = listOf(
+    request.acceptUnproven && ACCEPT_UNPROVEN,
+    ...request.acceptRunning.map(acceptRunning),
+  );
+  const given = needs.filter((need) => accepted.includes(need));
   const usable = target.nodes.filter(({ state }) => state === 'empty' || state === 'stopped');
   const hasStore = ({ roles }: TargetNode): number => Number(roles?.includes('metadata-server') ?? true);
   return {
@@ -129,6 +171,9 @@ export function draftRestoreCluster(
     ...selected,
     verdict: selection.proof === undefined ? 'unproven' : 'proven',
     ...(target.destination !== undefined && { destination: target.destination }),
+    restate: { versions: requirements.versions, features: requirements.features },
+    ...(copy && { copy }),
+    ...(life && { archiveMarks: life.marks }),
     plannedAt: request.plannedAt,
     nodes: usable
       .toSorted((a, b) => hasStore(b) - hasStore(a))
@@ -138,12 +183,20 @@ export function draftRestoreCluster(
     decision: obstacles.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
     problems: listOf(
       ...obstacles,
+      ...running.doubts.map(({ problem }) => problem),
       ...warnings,
       selection.proof === undefined &&
         'The records do not prove that this cut is consistent, because messages between partitions were in flight.',
     ),
     assumptions: listAssumptions(selection, target, request),
   };
+}
+
+/** The running nodes that would receive the data. */
+export function listCandidates({ nodes }: Target): Candidate[] {
+  return nodes.flatMap((node) =>
+    node.state === 'empty' ? [{ ...node, name: node.name ?? node.address }] : [],
+  );
 }
 
 const ROLES = ['log-server', 'worker', 'admin'] as const;
@@ -154,9 +207,10 @@ export function findObstacles({ nodes, problems }: Target, clusterName: string):
     nodes.flatMap((node) => (matches(node) ? [node.name ?? node.address] : [])).join(', ');
   const occupied = list(({ state }) => state === 'old data' || state === 'in use');
   if (occupied !== '')
-    return [
-      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. Start nodes with empty data directories and \`auto-provision = false\`.`,
-    ];
+    return listOf(
+      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. Start nodes with empty data directories.`,
+      PROVISIONING_ADVICE,
+    );
   const usable = nodes.filter(({ state }) => state !== 'silent');
   if (usable.length === 0)
     return [
@@ -179,11 +233,8 @@ function findMissingDestination({ logs }: Selection, { destination }: Target): s
   );
 }
 
-function listAssumptions(
-  { proof, replication }: Selection,
-  { nodes, destination }: Target,
-  request: Request,
-): string[] {
+function listAssumptions({ proof, replication }: Selection, target: Target, request: Request): string[] {
+  const { nodes, destination } = target;
   const silent = nodes.flatMap(({ state, address }) => (state === 'silent' ? [address] : []));
   const logServers = nodes.filter(
     ({ state, roles }) => state !== 'silent' && (roles?.includes('log-server') ?? true),
@@ -191,8 +242,14 @@ function listAssumptions(
   return listOf(
     proof === undefined &&
       'The clocks of the old nodes agreed to within the time that one append takes, typically a few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. New work is not affected.',
-    'The old cluster no longer runs. The restored one calls the same deployments, and repeats the steps that came after this moment.',
-    destination !== undefined && `\`worker.snapshots.destination\` of every new node is ${destination}.`,
+    request.copy === undefined &&
+      'The old cluster no longer runs. A cluster that is unreachable and has no follower shows no sign of life. The restored one calls the same deployments, and repeats the steps that came after this moment.',
+    [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
+      'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
+    ...listVersionAssumptions(request.requirements, listCandidates(target)),
+    destination !== undefined &&
+      request.copy === undefined &&
+      `\`worker.snapshots.destination\` of every new node is ${destination}.`,
     silent.length > 0 && `The unreachable nodes at ${silent.join(', ')} are left out.`,
     logServers.length > 0 &&
       logServers.length < copiesIn(replication) &&

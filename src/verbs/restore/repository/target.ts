@@ -3,13 +3,10 @@ import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { makeLogletId, showsExistence } from '../../../core/restate/loglets.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { NODES } from '../../../core/restate/values.ts';
 import type { NodeLocation } from '../../../engines/restate/Cluster.ts';
-import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
-import { decodeOwner } from '../../../engines/restate/format/partitionSnapshots.ts';
+import { cachedNodes } from '../../../engines/restate/identity.ts';
 import { detectStoreKind, isOfAnother, type RestateDeps } from '../../../engines/restate/observe.ts';
 import { decodeSet } from '../../../engines/restate/observeLogs.ts';
-import { readOrigin } from '../../../repository/restateBases/origins.ts';
 import type { Target, TargetNode } from './plan.ts';
 
 /** Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing. */
@@ -47,10 +44,13 @@ async function classify(
   const named = { address, ...(location && { name: location.name }) };
   if (answer.kind === 'silent') return { ...named, state: await classifyStopped(deps, location) };
   const { roles, clusterName, node, metadataServer } = answer.ident;
-  const running = { ...named, roles, clusterName };
+  const joined = cachedNodes({ address, answer });
+  const version = joined?.nodes.find(({ id }) => id === node?.id)?.version;
+  const capabilities = await ignorePortError(() => deps.cluster.capabilities(address));
+  const running = { ...named, roles, clusterName, version, capabilities };
   if (isBare) return { ...running, state: 'empty' };
   if (node !== undefined) {
-    const isOld = readFingerprint({ address, answer }) === old.nodes?.fingerprint;
+    const isOld = joined?.fingerprint === old.nodes?.fingerprint;
     return { ...running, state: isOld ? 'old data' : 'in use' };
   }
   const hasStore = metadataServer === 'MEMBER' || metadataServer === 'STANDBY';
@@ -84,47 +84,4 @@ async function hasLoglets({ cluster }: RestateDeps, address: string, { chains }:
     ...segments.slice(-NEWEST_SEGMENTS).flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : [])),
   ]);
   return ((await ignorePortError(() => cluster.copies(address, ids))) ?? []).some(showsExistence);
-}
-
-function readFingerprint({ answer }: NodeEvidence): bigint | undefined {
-  if (answer.kind === 'silent') return undefined;
-  return decodedOrUndefined(answer.caches.get(NODES), decodeNodes)?.fingerprint;
-}
-
-/** Adds the snapshot destination. A restore replaces its `latest.json` files, so no running cluster may depend on it. */
-export async function withDestination(deps: RestateDeps, target: Target, old: FoundSet): Promise<Target> {
-  const { partitionSnapshots: destination } = deps;
-  if (destination === undefined) return target;
-  const latest = await Promise.all(
-    (old.table?.partitions ?? []).map(({ id }) => destination.get(`${id}/latest.json`)),
-  );
-  const owners = new Set(latest.flatMap((bytes) => (bytes && decodeOwner(bytes)) ?? []));
-  const problems = [...target.problems];
-  for (const owner of owners) {
-    const conflict = await describeOwner(deps, owner);
-    if (conflict !== undefined)
-      problems.push(
-        `${destination.url} holds the snapshots of ${conflict}. Give the new nodes a snapshot destination of their own, and set \`partitionSnapshots\` to it.`,
-      );
-  }
-  return { ...target, problems, destination: destination.url };
-}
-
-/**
- * Describes the cluster with the fingerprint `owner` if it is unknown to the repository or is still running. Returns
- * `undefined` otherwise, or if there is no repository.
- */
-async function describeOwner({ backups, cluster }: RestateDeps, owner: bigint): Promise<string | undefined> {
-  if (backups === undefined) return undefined;
-  const ref = (await backups.list(owner)).at(-1);
-  if (ref === undefined)
-    return (await readOrigin(backups.repository, owner))
-      ? undefined
-      : `an unknown cluster (fingerprint ${owner})`;
-  const item = await backups.read(ref);
-  const nodes =
-    'document' in item ? decodedOrUndefined(item.document.set.get(NODES), decodeNodes)?.nodes : [];
-  const observed = await Promise.all((nodes ?? []).map(({ address }) => cluster.observeNode(address)));
-  const running = observed.find((node) => readFingerprint(node) === owner);
-  return running && `a cluster that is still running at ${running.address}`;
 }

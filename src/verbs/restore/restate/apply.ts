@@ -1,8 +1,10 @@
+import { z } from 'zod';
 import { momentText } from '../../../cli/text.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, reasonOf } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { registersAtPoint } from '../../../core/restate/atPoint.ts';
+import { PROVISIONING_ADVICE } from '../../../core/restate/autoProvision.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { saveSet, takeSet } from '../../../engines/restate/backup.ts';
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
@@ -24,6 +26,7 @@ import { type Procedure, planner, runProcedure, stepResult } from '../../../plan
 import { endingText, listOf, notJoined, pointTitle, titleOf } from '../../../plans/text.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
+import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { askForCopies, lackingText, setOf } from './copies.ts';
 import {
@@ -42,6 +45,7 @@ import {
 interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
   readonly point: RestatePoint;
   readonly keep: RegisterKeep;
+  readonly reporter: Reporter;
   /** Where Restate keeps snapshots of its partitions. */
   readonly partitionSnapshots?: Repository;
 }
@@ -66,6 +70,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
   const { nodes, point, store, hasSnapshots } = plan;
   const [held, retained] = [stepResult(copiesStepSchema), stepResult(savedAsStepSchema)];
   const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
+  const backedUp = stepResult(z.boolean().default(true));
   return {
     steps: [
       {
@@ -127,12 +132,12 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         run: (input) =>
           awaitNodesJoined(input, nodes.filter(isPart), (versions) => (versions.get(CHAINS) ?? 0) > 0),
       }),
-      {
+      backedUp.from({
         name: 'back up',
         describe:
           'Back up these registers, because a rebuild from the log-servers alone would bring back the records that were left out.',
         run: backUp,
-      },
+      }),
       tails.from({
         name: 'verify',
         describe: 'Call every partition as a client would, until it has applied its log and answers.',
@@ -153,6 +158,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       })),
       missing: missing.value,
       keptAs: retained.value,
+      backedUp: backedUp.value,
     }),
   };
 }
@@ -160,7 +166,15 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
 async function fill({ keep, clock, deps }: RestoreInput, keptAs: string): Promise<void> {
   const values = await keep.load(keptAs);
   // A store that was provisioned a moment ago has no leader yet. Each write is idempotent.
-  await retry(clock, FILLING, () => deps.cluster.registers.fill(values), mayPassWhileFilling);
+  const write = () => retry(clock, FILLING, () => deps.cluster.registers.fill(values), mayPassWhileFilling);
+  if (isPortError(await attempt(write, 'conflict'))) throw provisionedByAnother();
+}
+
+function provisionedByAnother(): DrError {
+  return new DrError('E_PLAN_OUT_OF_DATE', {
+    message: 'Something else provisioned the nodes while they were waiting for the restored registers.',
+    hint: `${PROVISIONING_ADVICE} Then stop the nodes, put fresh copies of their volumes in place, and plan again.`,
+  });
 }
 
 async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void> {
@@ -171,7 +185,7 @@ async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void>
   if (serving.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
     message: `${serving.map(({ name }) => name).join(', ')} started serving calls after the plan was made. Nothing was changed.`,
-    hint: 'Plan again.',
+    hint: `Plan again. The nodes must not be provisioned in the meantime. ${PROVISIONING_ADVICE}`,
   });
 }
 
@@ -228,11 +242,15 @@ async function saveRegisters({ plan, point, deps, keep, journal }: RestoreInput,
   return await keep.save(journal.runId, values);
 }
 
-async function backUp({ deps }: RestoreInput): Promise<void> {
+/** Returns false if the repository cannot be written. The restored cluster works without the backup. */
+async function backUp({ deps, reporter }: RestoreInput): Promise<boolean> {
   const { cluster, backups, name, fingerprint } = deps;
-  if (backups === undefined) return;
+  if (backups === undefined) return false;
   const expected = { name, ...(fingerprint !== undefined && { fingerprint }) };
-  await saveSet({ cluster, backups, expected }, await takeSet(cluster, expected));
+  const taken = await takeSet(cluster, expected);
+  const failure = await attempt(() => saveSet({ cluster, backups, expected }, taken));
+  if (isPortError(failure)) reporter.warn(`The registers were not backed up: ${reasonOf(failure)}`);
+  return !isPortError(failure);
 }
 
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
@@ -242,12 +260,13 @@ export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
     refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
   apply: async (plan, { connection, journal, keep, deps, clock }) => {
     const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
-    const restored = await runProcedure(restoreSteps(plan), { ...found, plan, journal, keep, deps, clock });
+    const input = { ...found, plan, journal, keep, deps, clock, reporter: connection.reporter };
+    const restored = await runProcedure(restoreSteps(plan), input);
     const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
     return {
       results: restored,
       text: restoredRegistersText(plan, restored),
-      exit: isWhole ? EXIT.done : EXIT.attention,
+      exit: isWhole && restored.backedUp ? EXIT.done : EXIT.attention,
     };
   },
 };
@@ -275,7 +294,10 @@ function restoreRegistersText(plan: RestoreRegistersPlan): string {
   ].join('\n');
 }
 
-function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing }: Restored): string {
+function restoredRegistersText(
+  { point }: RestoreRegistersPlan,
+  { logs, missing, backedUp }: Restored,
+): string {
   const silent = logs.filter(({ writable }) => !writable);
   const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
   return [
@@ -291,6 +313,8 @@ function restoredRegistersText({ point }: RestoreRegistersPlan, { logs, missing 
     ...listOf(
       thin.length > 0 &&
         `Some copies were missing or older than the restore point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
+      !backedUp &&
+        'WARN: the restored registers have no backup, so a later rebuild could bring back the records that were left out. Run `vlog-dr backup` with keys that can write.',
     ),
     ...notJoined(missing),
   ].join('\n');

@@ -92,6 +92,7 @@ export interface Restored {
   /** Nodes that did not join in time. */
   readonly missing: readonly string[];
   readonly keptAs: string;
+  readonly backedUp: boolean;
 }
 
 export type PlannedNode = RestoreRegistersPlan['nodes'][number];
@@ -226,7 +227,7 @@ function listAssumptions({ nodes, isSigned }: RestoreState): string[] {
   const missing = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
   return listOf(
     'Every copy is a point-in-time image of its volume, such as a volume snapshot. Nothing is written until the copies are confirmed to hold every record up to the restore point.',
-    'No one starts a node or runs `restatectl provision` until the restore is finished.',
+    'No one starts a node or runs `restatectl provision` until the restore is finished. Restate’s Kubernetes operator provisions a re-created cluster unless `spec.cluster.autoProvision` is false.',
     ...unsignedAssumption({ isSigned }),
     missing.length > 0 &&
       `${missing.join(', ')} never ${missing.length === 1 ? 'comes' : 'come'} back with an old volume, which would hold records that were given up.`,

@@ -1,0 +1,99 @@
+/** Decides whether a node's version of Restate can load the data of a backup. */
+
+/** What a backup needs from the nodes that load it. */
+export interface Requirements {
+  /** The versions of the old nodes. Empty if the backup does not record them. */
+  readonly versions: readonly string[];
+  readonly features: readonly string[];
+  /** The deployments are stored in the compact encoding, which Restate 1.8 introduced. */
+  readonly hasCompactSchema: boolean;
+}
+
+/** What a node reveals before it has joined a cluster. Only a member reports its exact version. */
+export interface Capabilities {
+  /** The highest version of the node-to-node protocol that it knows. */
+  readonly protocol: number;
+  /** The cluster features that it knows. */
+  readonly features: readonly string[];
+}
+
+export interface Candidate {
+  readonly name: string;
+  readonly version?: string | undefined;
+  readonly capabilities?: Capabilities | undefined;
+}
+
+/** Minor releases are numbered so that 1.8 is 1008. */
+const MINORS = 1_000;
+const RELEASE_1_8 = 1_008;
+/** Restate 1.8 was the first release to know a later protocol. */
+const PROTOCOL_OF_1_7 = 3;
+
+function parseRelease(version: string): number | undefined {
+  const [, major, minor] = /^v?(\d+)\.(\d+)/.exec(version) ?? [];
+  return minor === undefined ? undefined : Number(major) * MINORS + Number(minor);
+}
+
+function formatRelease(release: number): string {
+  return `${Math.floor(release / MINORS)}.${release % MINORS}`;
+}
+
+/** A node that was lost before an upgrade stays listed with its old version, so the newest version counts. */
+function findRelease({ versions }: Requirements): number | undefined {
+  const releases = versions.flatMap((version) => parseRelease(version) ?? []);
+  return releases.length === 0 ? undefined : Math.max(...releases);
+}
+
+interface Range {
+  readonly least: number;
+  readonly most: number;
+  readonly text: string;
+}
+
+function findRange({ version, capabilities }: Candidate): Range | undefined {
+  const release = parseRelease(version ?? '');
+  if (release !== undefined) return { least: release, most: release, text: `${version}` };
+  if (capabilities === undefined) return undefined;
+  return capabilities.protocol > PROTOCOL_OF_1_7
+    ? { least: RELEASE_1_8, most: Infinity, text: '1.8 or later' }
+    : { least: 0, most: RELEASE_1_8 - 1, text: '1.7 or earlier' };
+}
+
+function findReason(needed: Requirements, node: Candidate): string | undefined {
+  const [release, range] = [findRelease(needed), findRange(node)];
+  if (range === undefined) return undefined;
+  const runs = `Restate ${range.text}`;
+  if (needed.hasCompactSchema && range.most < RELEASE_1_8)
+    return `${runs} cannot read the compact encoding in which the backup stores its deployments`;
+  if (release !== undefined && (range.least > release + 1 || range.most < release - 1))
+    return `${runs} cannot load the data of Restate ${formatRelease(release)}, because Restate does not allow skipping a minor version`;
+  const unknown = needed.features.filter((name) => node.capabilities?.features.includes(name) === false);
+  return unknown.length === 0
+    ? undefined
+    : `${runs} lacks these features of the backup: ${unknown.join(', ')}`;
+}
+
+/** One problem for each reason why some of the nodes cannot load the backup. */
+export function findIncompatibilities(needed: Requirements, nodes: readonly Candidate[]): string[] {
+  const reasons = nodes.map((node) => findReason(needed, node));
+  const release = findRelease(needed);
+  const wanted =
+    release === undefined ? 'the old cluster’s version of Restate' : `Restate ${formatRelease(release)}`;
+  return [...new Set(reasons)].flatMap((reason) => {
+    const names = nodes.filter((_, index) => reasons[index] === reason).map(({ name }) => name);
+    return reason === undefined ? [] : `${reason}. Run ${wanted} on ${names.join(', ')}.`;
+  });
+}
+
+/** What has to be assumed about the versions, because it cannot be checked. */
+export function listVersionAssumptions(needed: Requirements, nodes: readonly Candidate[]): string[] {
+  const release = findRelease(needed);
+  if (release === undefined)
+    return [
+      'The new nodes run the same version of Restate as the old ones. The backup does not record that version.',
+    ];
+  if (nodes.every((node) => (findRange(node)?.most ?? release) >= release)) return [];
+  return [
+    `The old cluster used no feature that prevents a downgrade. It ran Restate ${formatRelease(release)}, and the new nodes run an earlier version.`,
+  ];
+}

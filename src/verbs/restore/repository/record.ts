@@ -1,0 +1,46 @@
+import { attempt, isPortError, reasonOf } from '../../../core/errors.ts';
+import { saveSet, takeSet } from '../../../engines/restate/backup.ts';
+import type { RestateContext } from '../../../engines/restate/observe.ts';
+import { writeUnlisted } from '../../../engines/restate/revive/unlisted.ts';
+import type { SetBackups } from '../../../repository/registerSets.ts';
+import { writeOrigin } from '../../../repository/restateBases/origins.ts';
+import type { Reporter } from '../../../system/ports.ts';
+import type { RestoreClusterPlan } from './plan.ts';
+
+/**
+ * The only writes of a restore to the repository. A recovery account often may only read it, so a failure here does not
+ * stop the restore. The functions return whether the repository was written.
+ */
+
+interface Recording extends RestateContext {
+  readonly plan: RestoreClusterPlan;
+  readonly backups: SetBackups;
+  readonly reporter: Reporter;
+}
+
+export async function recordOrigin(input: Recording, fingerprint: string): Promise<boolean> {
+  const { plan, backups, deps, clock, reporter } = input;
+  const source = { fingerprint: plan.source.fingerprint, at: plan.at };
+  const origin = { fingerprint, replaces: plan.cluster.id, source, restoredAt: clock.now() };
+  const failure = await attempt(() => writeOrigin(backups.repository, origin));
+  if (!isPortError(failure)) return true;
+  reporter.warn(`Cannot write to ${backups.repository.url}: ${reasonOf(failure)} The restore continues.`);
+  if (deps.partitionSnapshots !== undefined) await writeOrigin(deps.partitionSnapshots, origin);
+  await recordUnlisted(input, fingerprint);
+  return false;
+}
+
+export async function recordUnlisted({ deps, plan }: Recording, fingerprint: string): Promise<void> {
+  const addresses = plan.nodes.map(({ address }) => address);
+  if (deps.partitionSnapshots !== undefined)
+    await writeUnlisted(deps.partitionSnapshots, BigInt(fingerprint), addresses);
+}
+
+export async function backUp({ deps, backups, reporter }: Recording, fingerprint: string): Promise<boolean> {
+  const { cluster, name } = deps;
+  const expected = { name, fingerprint: BigInt(fingerprint) };
+  const taken = await takeSet(cluster, expected);
+  const failure = await attempt(() => saveSet({ cluster, backups, expected }, taken));
+  if (isPortError(failure)) reporter.warn(`The registers were not backed up: ${reasonOf(failure)}`);
+  return !isPortError(failure);
+}
