@@ -24,8 +24,9 @@ import {
   serveMetrics,
 } from './serve.ts';
 import { createNewFile, replaceFileAt } from './system/files.ts';
-import { startWatchdog, systemClock, systemRandom } from './system/machine.ts';
+import { BIN, startWatchdog, systemClock, systemRandom } from './system/machine.ts';
 import type { Reporter } from './system/ports.ts';
+import { runSubprocess } from './system/subprocess.ts';
 import type { App } from './verbs/app.ts';
 
 type Values = Readonly<Record<string, unknown>>;
@@ -111,7 +112,7 @@ export async function createApp(
       defer(stop);
       const server = await openLogServerAt(url, {}, serverId);
       defer(() => server.disconnect());
-      return server;
+      return { server, url };
     },
     openThrowAwayRestate: async (clusterName) => {
       const { startThrowAwayRestate } = await import('./engines/restate/throwAway.ts');
@@ -176,6 +177,19 @@ export async function createApp(
     serveMetrics,
     ping,
     startWatchdog: (command) => startWatchdog(command, io.env),
+    runSelf: (command, signal) =>
+      runSubprocess({ program: process.execPath, args: [BIN, ...command], cwd: io.cwd, env: io.env, signal }),
+    runShell: (command, env) => {
+      const inherited = Object.entries(withoutOurs(io.env)).filter(([name]) => !name.startsWith('RESTATE'));
+      return runSubprocess({
+        program: '/bin/sh',
+        args: ['-c', command],
+        cwd: io.cwd,
+        env: { ...Object.fromEntries(inherited), ...env },
+        signal: io.signal,
+        onOutput: (text) => void io.stderr.write(text),
+      });
+    },
     defer,
   };
   const cleanUp = async () => {

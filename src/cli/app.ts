@@ -12,6 +12,7 @@ import type { InventoryItem, LogServer, StoppedServer } from '../log/LogServer.t
 import type { MetaStore } from '../log/MetaStore.ts';
 import type { Repository } from '../repository/Repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
+import type { Exited } from '../system/subprocess.ts';
 import { type Options, usageError } from './options.ts';
 import type { Advice } from './text.ts';
 
@@ -186,7 +187,7 @@ export interface Servers {
   /** Opens an empty local MetaStore, which is deleted when the command ends. */
   openThrowAwayMetaStore(config: Config): Promise<MetaStore>;
   /** Starts an empty local LogServer that is not yet admitted. It is deleted when the command ends. */
-  openThrowAwayLogServer(clusterId: ClusterId): Promise<LogServer>;
+  openThrowAwayLogServer(clusterId: ClusterId): Promise<{ readonly server: LogServer; readonly url: string }>;
   /** Starts an empty Restate node on loopback. It is deleted when the command ends. */
   openThrowAwayRestate(clusterName: string): Promise<ThrowAwayRestate>;
   /**
@@ -194,6 +195,13 @@ export interface Servers {
    * `undefined` if it did not start.
    */
   startWatchdog(command: readonly string[]): Promise<(() => void) | undefined>;
+  /** Runs a command of this program in another process, and discards its output. */
+  runSelf(command: readonly string[], signal: AbortSignal): Promise<Exited>;
+  /**
+   * Runs an operator's shell command, whose output goes to stderr. The variables of this program and of Restate's tools
+   * are replaced by `env`, so that the command does not address the live cluster by accident.
+   */
+  runShell(command: string, env: Readonly<Record<string, string>>): Promise<Exited>;
 }
 
 /** The handler of a parsed command line. `A` is the part of the application that it needs. */

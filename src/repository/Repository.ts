@@ -24,7 +24,7 @@ export interface Repository {
    */
   putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'>;
 
-  /** Writes or overwrites. Only for hints that nothing depends on. */
+  /** Writes or overwrites. Only for hints that nothing depends on, and to restore the content of a damaged object. */
   put(key: string, bytes: Uint8Array): Promise<void>;
 
   /**

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type Bucket, type SaveOptions, Storage } from '@google-cloud/storage';
+import { type Bucket, type LifecycleRule, type SaveOptions, Storage } from '@google-cloud/storage';
 import { messageOf } from '../core/errors.ts';
 import { errorCodes, isOverheard } from '../system/network.ts';
 import {
@@ -13,13 +13,18 @@ import {
   type Upload,
 } from './BucketRepository.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
-import type { StoreFailure } from './bucketFailures.ts';
+import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import type { Repository } from './Repository.ts';
 
 /** Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials. */
 export async function openGcsRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('gs', url);
   return new BucketRepository(new GcsClient(address.bucket, options.endpoint), address, options);
+}
+
+/** Throws `PortError` if the rules cannot be read, which needs the permission `storage.buckets.get`. */
+export async function readGcsLifecycle(bucket: string, options: BucketOptions): Promise<LifecycleRule[]> {
+  return await new GcsClient(bucket, options.endpoint).readLifecycle(options.requestTimeoutMs ?? 30_000);
 }
 
 const MAX_SOURCES = 32;
@@ -122,6 +127,15 @@ class GcsClient implements BucketClient {
     });
   }
 
+  async readLifecycle(timeoutMs: number): Promise<LifecycleRule[]> {
+    try {
+      const [{ lifecycle }] = await this.#bucket({ timeoutMs }).getMetadata();
+      return lifecycle?.rule ?? [];
+    } catch (error) {
+      throw toPortError('read the lifecycle rules', this.describe(error), { writes: false });
+    }
+  }
+
   describe(error: unknown): StoreFailure {
     const { code, errors } = error as { code?: unknown; errors?: readonly { reason?: string }[] };
     const status = typeof code === 'number' ? code : undefined;
@@ -158,7 +172,7 @@ class GcsClient implements BucketClient {
   }
 
   /** The SDK takes no abort signal, so each request gets the attempt's timeout instead. */
-  #bucket({ timeoutMs }: Attempt): Bucket {
+  #bucket({ timeoutMs }: Pick<Attempt, 'timeoutMs'>): Bucket {
     const bucket = this.#storage.bucket(this.#bucketName);
     bucket.interceptors.push({ request: (options) => ({ uri: '', ...options, timeout: timeoutMs }) });
     return bucket;

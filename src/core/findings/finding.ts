@@ -287,6 +287,9 @@ const CODES = {
   ARCHIVE_BEHIND: { severity: 'critical' },
   ARCHIVE_DAMAGED: { severity: 'warning' },
   ARCHIVE_WITHOUT_BASE: { severity: 'warning' },
+  RESTORE_POINT_DAMAGED: { severity: 'warning' },
+  TEST_RESTORE_FAILED: { severity: 'warning' },
+  TEST_RESTORE_OVERDUE: { severity: 'warning' },
   SNAPSHOT_BROKEN: {
     severity: 'warning',
     playbook: 'repository-lost',

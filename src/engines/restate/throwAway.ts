@@ -20,6 +20,7 @@ import { serverProgram } from './local.ts';
 /** An empty Restate node on loopback, with a snapshot destination of its own. */
 export interface ThrowAwayRestate {
   readonly address: string;
+  readonly adminUrl: string;
   readonly cluster: RestateCluster;
   readonly destination: Repository;
 }
@@ -65,7 +66,7 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
   defer(() => cluster.close());
   const isUp = async (): Promise<boolean> => (await cluster.observeNode(address)).answer.kind === 'answered';
   if (await pollUntil(clock, STARTING, isUp, (up) => up || child.exitCode !== null))
-    return { address, cluster, destination };
+    return { address, adminUrl: `http://127.0.0.1:${adminPort}`, cluster, destination };
   const said = (await readFile(outputFile, 'utf8')).trim().split('\n').at(-1);
   throw new PortError('unavailable', {
     subject: 'the temporary Restate node',

@@ -1,13 +1,18 @@
 import { decodeTime } from 'ulidx';
 import { findExtent, type History } from '../../core/restate/history.ts';
-import type { BaseRef, Bases } from '../restateBases/Bases.ts';
-import type { Base } from '../restateBases/format.ts';
+import type { Base, BaseLog } from '../restateBases/format.ts';
+import type { ArchiveProblem } from './format.ts';
 
 /** The moments to which one history can restore the cluster, in milliseconds since 1970. Both ends are included. */
 export interface RestorableRange {
   readonly history: number;
   readonly from: number;
   readonly until: number;
+}
+
+/** The fields of a base that decide which archived records it needs. */
+export interface BaseOutline extends Pick<Base, 'id' | 'at'> {
+  readonly logs: readonly Pick<BaseLog, 'logId' | 'from' | 'end'>[];
 }
 
 /**
@@ -22,7 +27,7 @@ export function isTakenDuring(
 }
 
 /** Whether the records of this history continue the base's snapshots. */
-export function continuesBase(history: History, base: Pick<Base, 'id' | 'at' | 'logs'>): boolean {
+export function continuesBase(history: History, base: BaseOutline): boolean {
   return (
     isTakenDuring(base, history) &&
     base.logs.every(({ logId, from, end }) => {
@@ -32,30 +37,33 @@ export function continuesBase(history: History, base: Pick<Base, 'id' | 'at' | '
   );
 }
 
-/** Returns the first intact base among `refs` that the history continues. */
-export async function findContinuedBase(
-  bases: Bases,
-  refs: readonly BaseRef[],
-  history: History,
-): Promise<Base | undefined> {
-  for (const ref of refs.filter((one) => isTakenDuring(one, history))) {
-    const item = await bases.read(ref);
-    if ('base' in item && continuesBase(history, item.base)) return item.base;
-  }
-  return undefined;
+/** Records that no usable object holds. Moments up to `intactUntil` end before them. */
+export interface Hole {
+  readonly logId: number;
+  readonly from: bigint;
+  readonly to: bigint;
+  readonly intactUntil: number;
+  readonly problem: ArchiveProblem;
 }
 
-/** Finds the restorable ranges, oldest first. It reads about one base for each history, and neither snapshots nor records. */
-export async function findRestorable(
-  bases: Bases,
-  histories: readonly History[],
-): Promise<RestorableRange[]> {
-  const refs = histories.length === 0 ? [] : await bases.list();
-  const ranges: RestorableRange[] = [];
-  for (const history of histories) {
-    const base = await findContinuedBase(bases, refs, history);
-    if (base !== undefined)
-      ranges.push({ history: history.number, from: base.at, until: history.completeUntil ?? 0 });
-  }
-  return ranges;
+/** Returns the holes that a restore from this base runs into. */
+export function findHolesAhead(base: BaseOutline, holes: readonly Hole[]): Hole[] {
+  return holes.filter(({ logId, to }) => base.logs.some((log) => log.logId === logId && log.from < to));
+}
+
+/**
+ * Adds the moments that an intact base serves: from its own time up to the first hole ahead of it. The bases of a
+ * history must be added oldest first.
+ */
+export function addRange(
+  ranges: RestorableRange[],
+  history: History,
+  { at }: Pick<Base, 'at'>,
+  ahead: readonly Hole[],
+): void {
+  const until = Math.min(history.completeUntil ?? 0, ...ahead.map(({ intactUntil }) => intactUntil));
+  if (until < at) return;
+  const last = ranges.at(-1);
+  if (last === undefined || last.until < at) ranges.push({ history: history.number, from: at, until });
+  else ranges[ranges.length - 1] = { ...last, until: Math.max(last.until, until) };
 }

@@ -6,7 +6,7 @@ import { RestorePoints } from '../snapshots/restorePoints.ts';
 import { type ArchiveProblem, readCheckpoint } from './format.ts';
 import { ArchiveDamage, type HistoryReader } from './HistoryReader.ts';
 import type { RecordArchive } from './RecordArchive.ts';
-import { continuesBase, type RestorableRange } from './restorable.ts';
+import { addRange, continuesBase, findHolesAhead, type RestorableRange } from './restorable.ts';
 
 export interface ArchiveVerdict {
   /** The moments that can be restored without any of the damaged or missing objects. */
@@ -111,22 +111,13 @@ async function findIntactRanges(
 ): Promise<RestorableRange[]> {
   const { history } = reader;
   const holes = await TaskPool.each(
-    problems.flatMap(({ records }) => records ?? []),
+    problems.flatMap((problem) => (problem.records ? [{ ...problem.records, problem }] : [])),
     PARALLEL_REQUESTS,
     async (hole) => ({ ...hole, intactUntil: await findTimeBefore(reader, hole) }),
   );
   const ranges: RestorableRange[] = [];
-  for (const base of bases.filter((one) => continuesBase(history, one))) {
-    const ahead = holes.filter(({ logId, to }) =>
-      base.logs.some((log) => log.logId === logId && log.from < to),
-    );
-    const until = Math.min(history.completeUntil ?? 0, ...ahead.map(({ intactUntil }) => intactUntil));
-    if (until < base.at) continue;
-    const last = ranges.at(-1);
-    if (last === undefined || last.until < base.at)
-      ranges.push({ history: history.number, from: base.at, until });
-    else ranges[ranges.length - 1] = { ...last, until: Math.max(last.until, until) };
-  }
+  for (const base of bases.filter((one) => continuesBase(history, one)))
+    addRange(ranges, history, base, findHolesAhead(base, holes));
   return ranges;
 }
 

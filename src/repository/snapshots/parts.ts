@@ -83,7 +83,7 @@ export function encodePart(segments: Segments): Uint8Array {
 /** Every reconfiguration reads the previous snapshot, whose parts rarely change. */
 const decodedParts = new SameText<Decoded<Segments>>({ texts: 12, longest: 1024 * 1024 });
 
-function decodePart(bytes: Uint8Array): Decoded<Segments> {
+export function decodePart(bytes: Uint8Array): Decoded<Segments> {
   const text = new TextDecoder().decode(bytes);
   return decodedParts.take(text, () => {
     const part = decodeJson(partSchema, text);

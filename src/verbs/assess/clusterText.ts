@@ -1,4 +1,4 @@
-import { folded, momentText } from '../../cli/text.ts';
+import { durationText, folded, momentText } from '../../cli/text.ts';
 import { logsText } from '../../core/logNames.ts';
 import { listOf, names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import type { AssessedServer, Assessment } from './result.ts';
@@ -14,6 +14,7 @@ export function clusterText(assessment: Assessment, isVerbose = false): string[]
     ...backupText(assessment),
     ...pointText(assessment),
     ...archiveText(assessment),
+    ...testText(assessment),
   ];
 }
 
@@ -82,8 +83,23 @@ function backupText({ backup }: Assessment): string[] {
 
 function pointText({ restorePoint }: Assessment): string[] {
   if (restorePoint === undefined) return [];
-  const { id, name, ageSeconds } = restorePoint;
-  return [`Point       OK    ${name ?? id}, ${ageText(ageSeconds)} old; all logs can be restored to it`];
+  const { id, name, ageSeconds, checkedAt, problems = [] } = restorePoint;
+  const title = `${name ?? id}, ${ageText(ageSeconds)} old`;
+  if (problems.length > 0) return folded(`${title}; it cannot be restored`, 'Point       WARN  ');
+  const state =
+    checkedAt === undefined
+      ? 'it needs copies of the volumes, which were not checked'
+      : `all logs can be restored to it, checked at ${momentText(checkedAt)}`;
+  return folded(`${title}; ${state}`, 'Point       OK    ');
+}
+
+function testText({ testRestore, findings }: Assessment): string[] {
+  if (testRestore === undefined) return [];
+  const { ok, ageSeconds, durationMs, restoredAt, hasCheck } = testRestore;
+  const word = findings.some(({ code }) => code.startsWith('TEST_RESTORE_')) ? 'WARN' : 'OK  ';
+  const scope = ok && restoredAt === undefined ? ' of the chains' : hasCheck ? ' with a check command' : '';
+  const outcome = `${ok ? 'passed' : 'failed'} ${ageText(ageSeconds)} ago, in ${durationText(durationMs)}`;
+  return folded(`a test restore${scope} ${outcome}`, `Tested      ${word}  `);
 }
 
 function archiveText({ archive, findings }: Assessment): string[] {
@@ -92,9 +108,10 @@ function archiveText({ archive, findings }: Assessment): string[] {
   const newest = archive.restorable.at(-1);
   const range = newest
     ? `restorable from ${momentText(newest.from)} to ${momentText(newest.until)}`
-    : 'nothing is restorable yet';
+    : 'nothing is restorable';
   const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
-  return [`Archive     ${isOk ? 'OK  ' : 'WARN'}  ${range}${more}`];
+  const checked = `, checked at ${momentText(archive.checkedAt)}`;
+  return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
 }
 
 function ageText(seconds: number): string {

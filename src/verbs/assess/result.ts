@@ -4,6 +4,7 @@ import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../.
 import type { NextCommand } from '../../core/commandLine.ts';
 import { type Cause, causeSchema, findingSchema, type ReportedFinding } from '../../core/findings/causes.ts';
 import { archiveReportSchema } from '../../engines/restate/archive/summary.ts';
+import { testRestoreSchema } from '../../repository/checks/documents.ts';
 
 /** A plain string, because Restate has its own format for the names of nodes and loglets. */
 const logletName = z.string();
@@ -162,8 +163,17 @@ export const assessmentSchema = z.object({
   backup: backupSchema,
   /** The newest restore point in the repository, if there is one. */
   restorePoint: z
-    .object({ id: z.string(), name: z.string().exactOptional(), ageSeconds: z.number() })
+    .object({
+      id: z.string(),
+      name: z.string().exactOptional(),
+      ageSeconds: z.number(),
+      /** When its objects were listed, and those that are unusable. Absent if it needs copies of Restate's volumes. */
+      checkedAt: z.number().exactOptional(),
+      problems: z.array(z.string()).exactOptional(),
+    })
     .exactOptional(),
+  /** The newest result that `--test-restore` or `backups test-restore --record` has stored. */
+  testRestore: testRestoreSchema.extend({ ageSeconds: z.number() }).exactOptional(),
   /** Restate only, and only if records were archived. `lagSeconds` is the lag at the time `checkedAt`. */
   archive: archiveReportSchema.extend({ checkedAt: z.number(), lagSeconds: z.number() }).exactOptional(),
   findings: z.array(findingSchema),

@@ -10,6 +10,7 @@ import type { Connection, RestateConnection } from '../../engines/connection.ts'
 import { backupData, type LogDataBackup } from '../../engines/native/backupData.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { ownRepository, toRequirement } from '../../engines/native/ownRepository.ts';
+import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { describeGaps } from '../../engines/restate/archive/summary.ts';
 import { byLogs, listOf, ranges, truncateLines } from '../../plans/text.ts';
 import { describeRef } from '../../repository/snapshots/read.ts';
@@ -27,6 +28,7 @@ const LOGS_AT_A_TIME = 16;
 const OF_FOLLOW = [
   ...['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl', 'webhookFile'],
   ...['restorePoints', 'keepPoints', 'keepPointsFor'],
+  ...['verifyEvery', 'verifyBudget', 'testRestore', 'testRestoreCheck'],
 ];
 
 /**
@@ -37,7 +39,7 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
     throw usageError(
-      'The options for checks, metrics, heartbeats, webhooks and regular restore points require --follow.',
+      'The options for checks, metrics, heartbeats, webhooks, test restores and regular restore points require --follow.',
     );
   const connection = await app.connectAny({ create: true });
   if (options.flag('stopFollowing') && (isFollow || !options.flag('data') || connection.engine !== 'restate'))
@@ -48,7 +50,10 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
   // Entries are copied after the chains, because a restore finds them only through a chain that names their segment.
   const logIds = chains.logs.map((log) => logId(log.logId));
   const data = options.flag('data')
-    ? await orInterrupted(app, backupData(dataDeps(connection), logIds))
+    ? await orInterrupted(
+        app,
+        prepareDataBackup(dataDeps(connection)).then((deps) => backupData(deps, logIds)),
+      )
     : undefined;
   const ok = chains.ok && (data ?? []).every(({ outcome }) => outcome === 'done');
   const result = { ...chains, ok, ...(data && { data }) };

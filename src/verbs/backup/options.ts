@@ -29,6 +29,19 @@ export const backup: readonly CommandSpec<App>[] = [
         '--keep-points-for <TIME>',
         'also keep all restore points, and on Restate all moments, younger than this (default: 1d)',
       ],
+      [
+        '--verify-every <TIME>',
+        'how often to check that the objects exist (default: 30s, more if there are many)',
+      ],
+      [
+        '--verify-budget <MIB>',
+        'MiB to download per hour to find damaged objects (default: 256; 0 disables it)',
+      ],
+      ['--test-restore <INTERVAL>', 'restore the newest backup on this machine at this interval, such as 1d'],
+      [
+        '--test-restore-check <COMMAND>',
+        'a shell command that must succeed on the data of each test restore',
+      ],
     ],
     endsItself: true,
     load: async () => (await import('./command.ts')).backupCommand,

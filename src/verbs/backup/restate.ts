@@ -31,7 +31,10 @@ export async function backupSet(deps: SetBackupDeps): Promise<BackupResult> {
 }
 
 /** Lists the backups oldest first, including damaged ones. */
-export async function listSets({ backups, expected }: SetBackupDeps): Promise<BackupsListResult> {
+export async function listSets(
+  { backups, expected }: SetBackupDeps,
+  now: number,
+): Promise<BackupsListResult> {
   const fingerprint = expected.fingerprint ?? (await theOnlyCluster(backups));
   const snapshots: BackupsListResult['snapshots'] = [];
   for await (const item of mapAhead(await backups.list(fingerprint), SETS_AHEAD, (ref) =>
@@ -52,6 +55,6 @@ export async function listSets({ backups, expected }: SetBackupDeps): Promise<Ba
     snapshots,
     fences: [],
     configSavedAt: null,
-    ...(archive && { archive }),
+    ...(archive && { archive: { ...archive, checkedAt: now } }),
   };
 }

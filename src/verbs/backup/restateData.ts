@@ -6,8 +6,11 @@ import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
 import { takeContinuedBase } from '../../engines/restate/archive/continuedBase.ts';
 import { toLogRange } from '../../engines/restate/archive/summary.ts';
 import type { BaseDeps } from '../../engines/restate/base.ts';
-import { Bases } from '../../repository/restateBases/Bases.ts';
-import { findContinuedBase } from '../../repository/restateRecords/restorable.ts';
+import { refillHoles } from '../../engines/restate/refillHoles.ts';
+import { KnownDamage } from '../../repository/checks/KnownDamage.ts';
+import type { BaseRef } from '../../repository/restateBases/Bases.ts';
+import { ArchiveCheck, findUsableBase } from '../../repository/restateRecords/check.ts';
+import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { BackupResult } from './results.ts';
 
@@ -32,7 +35,7 @@ export function recordBackupDeps(connection: RestateConnection, version: string)
   };
 }
 
-/** `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent one exists. */
+/** `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent one is intact. */
 export async function backupRecords(
   deps: RecordBackupDeps,
   { stopFollowing }: { readonly stopFollowing: boolean },
@@ -42,17 +45,26 @@ export async function backupRecords(
   const { archive, isNewHistory } = last;
   let { records, storedBytes } = last;
   stage.done(`${records} records`);
-  const bases = new Bases(archive.repository, archive.fingerprint);
-  let base = await findContinuedBase(bases, (await bases.list()).toReversed(), last.history);
+  let base: Pick<BaseRef, 'id' | 'at'> | undefined;
   let problem: string | undefined;
+  const damage = await KnownDamage.read(archive.repository, archive.fingerprint);
+  const intact = new RecordArchive(damage.intact, archive.fingerprint);
   try {
+    const { holes } = await new ArchiveCheck(damage, archive.fingerprint).runTwiceIfDamaged();
+    await refillHoles(deps, intact, last.history, holes.get(last.history.number) ?? []);
+    base = await findUsableBase(intact, last.history);
     if (base === undefined || base.at < deps.clock.now() - BASE_EVERY_MS)
-      base = await takeContinuedBase(deps, deps.random.ulid(), async () => {
+      base = await takeContinuedBase({ ...deps, repository: damage.intact }, deps.random.ulid(), async () => {
         last = await archiveNow(deps);
         records += last.records;
         storedBytes += last.storedBytes;
         return last.history;
       });
+    if ((await findUsableBase(intact, last.history)) === undefined) {
+      base = undefined;
+      problem =
+        'The base needs archived records that are lost, and that the cluster has trimmed. Run `vlog-dr backups verify`.';
+    }
   } catch (error) {
     if (!(error instanceof DrError) || error.code === 'E_INTERRUPTED') throw error;
     problem = [error.message, error.hint].join(' ').trim();

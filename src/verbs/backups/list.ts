@@ -32,7 +32,7 @@ export const backupsListCommand: Command<Cli & Clusters> = async (app, _, option
   const connection = await app.connectAny();
   const isRestate = connection.engine === 'restate';
   const result = isRestate
-    ? await listSets(setBackupDeps(connection))
+    ? await listSets(setBackupDeps(connection), app.clock.now())
     : await listBackups(backupDeps(connection), logs.length === 0 ? {} : { logs });
   const damaged = result.snapshots.filter(({ state }) => state === 'damaged').length;
   app.out.result(result, () => {

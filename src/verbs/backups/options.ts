@@ -51,7 +51,10 @@ export const backups: readonly CommandSpec<App>[] = [
         '--point <POINT>',
         'restore this restore point instead: a name, an id or `latest`; for Restate also a time',
       ],
+      ['--check <COMMAND>', 'a shell command that must succeed on the restored data'],
+      ['--record', 'test the newest backup, and store the result in the repository for `assess`'],
     ],
+    hiddenOptions: [['--scheduled-every <TIME>', 'the interval of the follower that runs this test']],
     load: async () => (await import('./testRestore.ts')).backupsTestRestoreCommand,
   },
   {

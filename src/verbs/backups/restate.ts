@@ -27,9 +27,11 @@ export function archiveText({
   histories = [],
   restorable,
   problems,
+  checkedAt,
 }: Pick<ArchiveReport, 'restorable' | 'problems'> & Partial<ArchiveReport>): string[] {
+  const checked = checkedAt === undefined ? '' : `, checked at ${momentText(checkedAt)}`;
   const ranges = restorable.map(
-    ({ from, until }) => `Restorable: any moment from ${momentText(from)} to ${momentText(until)}`,
+    ({ from, until }) => `Restorable: any moment from ${momentText(from)} to ${momentText(until)}${checked}`,
   );
   const breaks = histories.flatMap(({ reason, startedAt, gaps }) => {
     if (reason === 'first') return [];
@@ -69,9 +71,11 @@ export async function verifyRestate(
     ? []
     : ['Snapshots and records were listed, not read. --data reads them.'];
   app.out.result(result, () =>
-    [`${refs.length} register sets, ${problems.length} problems`, ...archiveText(restate), ...depth].join(
-      '\n',
-    ),
+    [
+      `${refs.length} register sets, ${problems.length} problems`,
+      ...archiveText({ ...restate, checkedAt: app.clock.now() }),
+      ...depth,
+    ].join('\n'),
   );
   return ok ? EXIT.done : EXIT.attention;
 }

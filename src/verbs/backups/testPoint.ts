@@ -1,12 +1,14 @@
 import { z } from 'zod';
-import type { Cli, Servers } from '../../cli/app.ts';
+import type { Cli, Files, Servers } from '../../cli/app.ts';
 import { durationText } from '../../cli/text.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
+import { openPoints, requireNative } from '../../engines/restorePoints.ts';
 import { memoryJournal } from '../../plans/runs/journal.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { type NativePoint, pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
@@ -14,6 +16,7 @@ import type { RestorePoints } from '../../repository/snapshots/restorePoints.ts'
 import { applyRestorePoint, planRestorePoint } from '../restore/native/apply.ts';
 import { observePoint } from '../restore/native/observe.ts';
 import { verify } from '../verify/command.ts';
+import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore --point`: whether the point could be restored, and how long that took. */
 export const pointTestedSchema = z.object({
@@ -29,6 +32,46 @@ export const pointTestedSchema = z.object({
   problems: z.array(z.string()),
 });
 type PointTested = z.infer<typeof pointTestedSchema>;
+
+/** `backups test-restore --point`. The check command gets a configuration of the temporary cluster. */
+export async function testPoint(
+  app: Cli & Servers & Files,
+  connection: Connection,
+  wanted: string,
+  check: string | undefined,
+): Promise<TestOutcome> {
+  const points = openPoints(connection);
+  const point = requireNative(await points.find(wanted, connection.cluster.clusterId));
+  const { cluster, url } = await throwAwayCluster(app, connection);
+  const restored = await testRestorePoint(points, point, cluster);
+  const problems = [...restored.problems];
+  if (restored.ok && check !== undefined) {
+    const env = {
+      VLOG_DR_CONFIG: await writeConfig(app, cluster, url),
+      RESTORED_AT: new Date(point.at).toISOString(),
+    };
+    problems.push(...(await runCheck(app, check, env)));
+  }
+  const tested = { ...restored, ok: problems.length === 0, problems };
+  app.out.result(tested, () => pointTestedText(tested, restored.ok));
+  return { exit: tested.ok ? EXIT.done : EXIT.refused, problems, restoredAt: point.at };
+}
+
+/** The file is in the directory of the temporary MetaStore, and is deleted with it. */
+async function writeConfig(app: Files, cluster: Cluster, url: string): Promise<string> {
+  const [dir = ''] = cluster.metaStore.description.endpoints;
+  const config = {
+    cluster: { name: cluster.name, id: cluster.clusterId },
+    metaStore: { kind: 'file', dir },
+    logServers: [...cluster.logServers.keys()].map((id) => ({ id, url, location: 'local/throw-away/1' })),
+    nodesetSize: 1,
+    minNodesetSize: 1,
+    stateDir: `${dir}/.state`,
+  };
+  const file = `${dir}/.vlog-dr.yaml`;
+  await app.writeNewText(file, JSON.stringify(config));
+  return file;
+}
 
 /** Restores a point into an empty cluster, as after a disaster, and reads everything back. */
 export async function testRestorePoint(
@@ -57,12 +100,12 @@ export async function testRestorePoint(
 }
 
 /** Creates a local cluster of one server and a MetaStore, with its own id. It is deleted when the command ends. */
-export async function throwAwayCluster(
+async function throwAwayCluster(
   app: Cli & Servers,
   { config, cluster }: Connection,
-): Promise<Cluster> {
+): Promise<{ readonly cluster: Cluster; readonly url: string }> {
   const id = clusterId(app.random.uuid());
-  const server = await app.openThrowAwayLogServer(id);
+  const { server, url } = await app.openThrowAwayLogServer(id);
   const answer = await server.admit(FIRST_GENERATION, (await server.status()).storeId);
   if (!answer.ok)
     throw new DrError('E_UNEXPECTED', {
@@ -70,7 +113,7 @@ export async function throwAwayCluster(
     });
   const durability = { kind: 'all' } as const;
   const { clock, random, reporter } = cluster;
-  return {
+  const temporary: Cluster = {
     clusterId: id,
     name: 'throw-away',
     clock,
@@ -86,14 +129,20 @@ export async function throwAwayCluster(
       nextRules: [{ durability, minNodesetSize: 1, minZones: 0 }],
     },
   };
+  return { cluster: temporary, url };
 }
 
-export function pointTestedText({ ok, point, logs, problems, durationMs }: PointTested): string {
+function pointTestedText(
+  { ok, point, logs, problems, durationMs }: PointTested,
+  isRestored: boolean,
+): string {
   const bytes = logs.reduce((sum, log) => sum + log.bytes, 0);
   return [
     ok
       ? `OK: ${pointTitle(point)} was restored into a temporary cluster, and every entry was read back.`
-      : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
+      : isRestored
+        ? `FAILED: ${pointTitle(point)} was restored, but did not pass the check.`
+        : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
     ...problems.map((problem) => `  ${problem}`),
     `${logs.length} logs, ${bytes} bytes, ${durationText(durationMs)}`,
   ].join('\n');

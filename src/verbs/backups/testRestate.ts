@@ -2,7 +2,7 @@ import { z } from 'zod';
 import type { Cli, Servers } from '../../cli/app.ts';
 import { durationText } from '../../cli/text.ts';
 import { positionSchema } from '../../core/codec/common.ts';
-import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import type { ReplicaStatus } from '../../core/restate/evidence.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
@@ -20,6 +20,7 @@ import { patienceFor } from '../restore/repository/apply.ts';
 import { restoreReadingOnce } from '../restore/repository/command.ts';
 import { layOut, openSource, storeRecords } from '../restore/repository/load.ts';
 import { formatTime, type Selected } from '../restore/repository/select.ts';
+import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore` for Restate. */
 export const restateTestedSchema = z.object({
@@ -47,7 +48,8 @@ export async function testRestate(
   app: Cli & Servers,
   connection: RestateConnection,
   wanted: string,
-): Promise<ExitCode> {
+  check?: string,
+): Promise<TestOutcome> {
   const { clock, reporter } = app;
   const startedAt = clock.now();
   const { name } = connection.config.cluster;
@@ -60,7 +62,7 @@ export async function testRestate(
     return { ...node, selection, saved, staging };
   };
   const request = { wanted, nearestProven: false };
-  const { address, cluster, selection, saved, staging } = await restoreReadingOnce(
+  const { address, adminUrl, cluster, selection, saved, staging } = await restoreReadingOnce(
     connection,
     request,
     stage,
@@ -92,7 +94,10 @@ export async function testRestate(
     () => cluster.replicas(),
     (found) => findProblems(found).length === 0 || found?.some(({ broken }) => broken !== undefined) === true,
   );
-  const problems = [...findProblems(replicas), ...selection.warnings];
+  const problems = findProblems(replicas);
+  const env = { RESTATE_ADMIN_URL: adminUrl, RESTORED_AT: formatTime(selection.at) };
+  if (problems.length === 0) problems.push(...(await runCheck(app, check, env)));
+  problems.push(...selection.warnings);
   const result: RestateTested = {
     ok: problems.length === 0,
     repository: selection.source.repository,
@@ -109,7 +114,7 @@ export async function testRestate(
     problems,
   };
   app.out.result(result, () => toText(result));
-  return result.ok ? EXIT.done : EXIT.refused;
+  return { exit: result.ok ? EXIT.done : EXIT.refused, problems, restoredAt: selection.at };
 }
 
 function toText({ ok, at, partitions, problems, durationMs }: RestateTested): string {

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
+import type { Cli, Clusters, Command, Files, Servers } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { type Chain, chainDigest, registerState, type Segment, versionsBehind } from '../../core/chain.ts';
 import { generationSchema } from '../../core/codec/common.ts';
@@ -9,15 +9,17 @@ import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { type BackupDeps, backupDeps, findSnapshot, formatId } from '../../engines/backups.ts';
+import type { Connection } from '../../engines/connection.ts';
 import { REPORTED } from '../../engines/native/verifyBackups.ts';
-import { openPoints, requireNative } from '../../engines/restorePoints.ts';
+import { openPoints } from '../../engines/restorePoints.ts';
 import type { LogServer } from '../../log/LogServer.ts';
 import { askStates } from '../../log/loglets/stores.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
 import { describeRef, type SnapshotItem } from '../../repository/snapshots/read.ts';
 import type { Clock } from '../../system/ports.ts';
-import { pointTestedText, testRestorePoint, throwAwayCluster } from './testPoint.ts';
+import { testPoint } from './testPoint.ts';
+import { recordTest, type TestOutcome } from './testRecord.ts';
 import { testRestate } from './testRestate.ts';
 
 /**
@@ -25,29 +27,58 @@ import { testRestate } from './testRestate.ts';
  * with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the live cluster
  * contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
  */
-export const backupsTestRestoreCommand: Command<Cli & Clusters & Servers> = async (app, ids, options) => {
+export const backupsTestRestoreCommand: Command<TestApp> = async (app, ids, options) => {
+  const check = options.parsed('check', 'a shell command', (text) => text.trim() || undefined);
+  const request = { ids, point: options.text('point'), check, isRecorded: options.flag('record') };
+  if (request.isRecorded && (ids.length > 0 || (request.point ?? 'latest') !== 'latest'))
+    throw usageError('--record tests the newest backup, so no other can be named.');
   const connection = await app.connectAny();
-  const point = options.text('point');
-  if (connection.engine === 'restate') {
-    if (ids.length > 0)
-      throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
-    return await testRestate(app, connection, point ?? 'latest');
-  }
-  if (point !== undefined) {
-    if (ids.length > 0) throw usageError('Specify either snapshots or a restore point, not both.');
-    const points = openPoints(connection);
-    const found = requireNative(await points.find(point, connection.cluster.clusterId));
-    const tested = await testRestorePoint(points, found, await throwAwayCluster(app, connection));
-    app.out.result(tested, () => pointTestedText(tested));
-    return tested.ok ? EXIT.done : EXIT.refused;
-  }
-  const { logServers } = connection.cluster;
+  if (ids.length > 0 && connection.engine === 'restate')
+    throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
+  if (ids.length > 0 && request.point !== undefined)
+    throw usageError('Specify either snapshots or a restore point, not both.');
+  if (ids.length > 0 && check !== undefined)
+    throw usageError('--check needs entries to read, so it applies only to a restore point.');
+  const test = (): Promise<TestOutcome> =>
+    connection.engine === 'restate'
+      ? testRestate(app, connection, request.point ?? 'latest', check)
+      : testNative(app, connection, request);
+  if (!request.isRecorded) return (await test()).exit;
+  const schedule = { hasCheck: check !== undefined, everyMs: options.duration('scheduledEvery') };
+  return await recordTest(app, connection, schedule, test);
+};
+
+type TestApp = Cli & Clusters & Servers & Files;
+
+interface TestRequest {
+  readonly ids: readonly string[];
+  readonly point: string | undefined;
+  readonly check: string | undefined;
+  readonly isRecorded: boolean;
+}
+
+async function testNative(app: TestApp, connection: Connection, request: TestRequest): Promise<TestOutcome> {
+  const { ids, point, check, isRecorded } = request;
+  const { logServers, clusterId } = connection.cluster;
   const deps = { ...backupDeps(connection), logServers };
+  const isOfPoint =
+    point !== undefined ||
+    check !== undefined ||
+    (isRecorded && (await openPoints(connection).list(clusterId)).length > 0);
+  if (isOfPoint) return await testPoint(app, connection, point ?? 'latest', check);
   const into = await app.openThrowAwayMetaStore(connection.config);
   const result = await testRestore({ deps, into, clock: app.clock }, ids);
   app.out.result(result, () => toText(app, result));
-  return EXITS[result.verdict];
-};
+  const mismatches = result.logs.flatMap((log) => log.problems).filter(({ kind }) => kind === 'mismatch');
+  const problems = result.logs.flatMap(({ logId, id }) =>
+    id === null ? [`Log ${logId} has no snapshot.`] : [],
+  );
+  if (result.logs.length === 0) problems.push(`${result.repository} holds no snapshot of this cluster.`);
+  return {
+    exit: EXITS[result.verdict],
+    problems: [...mismatches.map(({ message }) => message), ...problems],
+  };
+}
 
 const EXITS: Readonly<Record<TestRestoreResult['verdict'], ExitCode>> = {
   ok: EXIT.done,

@@ -16,6 +16,7 @@ import { openPoints, requireNative, restatePoint } from '../../engines/restorePo
 import type { LogServer } from '../../log/LogServer.ts';
 import type { PlanApp } from '../../plans/flow.ts';
 import type { RunSummary } from '../../plans/runs/journal.ts';
+import { withoutKnownDamage } from '../../repository/checks/KnownDamage.ts';
 import { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { RestorePoint } from '../../repository/snapshots/restorePoint.ts';
 import type { ClockReading } from '../../system/ports.ts';
@@ -23,6 +24,7 @@ import { assess } from '../assess/native/assess.ts';
 import type { Assessment } from '../assess/result.ts';
 import { heldLog, mapLimit } from '../restore/native/observe.ts';
 import { verifyRestatePoint } from '../restore/restate/observe.ts';
+import { checkLifecycle, checkRestorable, findStoredProblems } from './backups.ts';
 import { clockChecks, type DoctorCheck } from './clocks.ts';
 import { examineRestate } from './restate.ts';
 
@@ -69,9 +71,18 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
           });
     // Skip the restore point if the repository check failed, so that the problem is reported only once.
     const isRead = checks.every(({ part, state }) => state !== 'failed' || part !== 'repository');
-    return connection.config.repository === undefined || !isRead
-      ? checks
-      : [...checks, await checkRestorePoint(connection)];
+    const { repository } = connection.config;
+    if (repository === undefined || !isRead) return checks;
+    const now = app.clock.now();
+    const restorable = await attempt(() => checkRestorable(connection, now));
+    return [
+      ...checks,
+      ...(await checkLifecycle(repository)),
+      ...(isPortError(restorable)
+        ? [{ check: 'Restorable backups', state: 'failed' as const, detail: restorable.message }]
+        : restorable),
+      await checkRestorePoint(connection, now),
+    ];
   } catch (error) {
     if (!isPortError(error) && !(error instanceof DrError)) throw error;
     return [{ check: 'Connection', state: 'failed', detail: error.message }];
@@ -249,14 +260,14 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
  * Checks whether the newest restore point could be restored now. It uses only fast checks: object names, manifests, and
  * the data that the nodes hold. `restore-point verify` reads every byte.
  */
-async function checkRestorePoint(connection: AnyConnection): Promise<DoctorCheck> {
+async function checkRestorePoint(connection: AnyConnection, now: number): Promise<DoctorCheck> {
   const check = 'Newest restore point';
   try {
     const { point, problems } = await findNewestPoint(connection);
     const made = `${point.name ?? point.id} from ${momentText(point.at)}`;
     const [problem] = problems;
     return problem === undefined
-      ? { check, state: 'ok', detail: `${made} could be restored today` }
+      ? { check, state: 'ok', detail: `${made} could be restored today, checked at ${momentText(now)}` }
       : { check, state: 'failed', detail: `${made} cannot be restored: ${problem}` };
   } catch (error) {
     if (!isPortError(error) && !(error instanceof DrError)) throw error;
@@ -277,12 +288,16 @@ async function findNewestPoint(
 ): Promise<{ readonly point: RestorePoint; readonly problems: readonly string[] }> {
   if (connection.engine === 'restate') {
     const found = await restatePoint(connection, 'latest');
+    const stored = await findStoredProblems(connection, found.point);
     const { problems } = await verifyRestatePoint(restateDeps(connection), found);
-    return { point: found.point, problems };
+    return { point: found.point, problems: [...stored, ...problems] };
   }
   const points = openPoints(connection);
   const point = requireNative(await points.find('latest', connection.cluster.clusterId));
-  const archive = new LogArchive({ repository: points.repository, clusterId: point.cluster.id });
+  const archive = new LogArchive({
+    repository: await withoutKnownDamage(points.repository, point.cluster.id),
+    clusterId: point.cluster.id,
+  });
   const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
   return { point, problems: logs.flatMap(({ problems }) => problems) };
 }

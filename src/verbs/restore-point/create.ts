@@ -3,7 +3,9 @@ import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
+import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
+import { withoutKnownDamage } from '../../repository/checks/KnownDamage.ts';
 import { createNativePoint } from './native/create.ts';
 import { createRestatePoint } from './restate/create.ts';
 import type { PointCreated } from './results.ts';
@@ -32,7 +34,8 @@ async function createNative(
   name?: string,
 ): Promise<PointCreated> {
   const points = openPoints(connection);
-  const deps = { ...dataDeps(connection), points, writtenBy: `vlog-dr ${app.version}` };
+  const data = await orInterrupted(app, prepareDataBackup(dataDeps(connection)));
+  const deps = { ...data, points, writtenBy: `vlog-dr ${app.version}` };
   const { point, tries, warnings } = await orInterrupted(app, createNativePoint(deps, name));
   return {
     id: point.id,
@@ -56,6 +59,7 @@ async function createOfRestate(
 ): Promise<PointCreated> {
   const points = openPoints(connection);
   const { cluster, clock, reporter, config, random, partitionSnapshots } = connection;
+  const repository = await withoutKnownDamage(points.repository, config.cluster.fingerprint);
   const stage = reporter.stage('pausing all logs');
   const created = await createRestatePoint(
     {
@@ -73,7 +77,7 @@ async function createOfRestate(
       writtenBy: `vlog-dr ${app.version}`,
       copying: {
         cluster,
-        repository: points.repository,
+        repository,
         partitionSnapshots,
         expected: config.cluster,
         clock,

@@ -40,6 +40,9 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: the record archive is more than a minute behind the cluster. Start `vlog-dr backup --follow --data`, or read its alarms. If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
   ARCHIVE_DAMAGED:
     'Restate: an object of the record archive is damaged or missing. Run `vlog-dr backups verify --data`.',
+  RESTORE_POINT_DAMAGED: 'An object that the newest restore point needs is missing or damaged.',
+  TEST_RESTORE_FAILED: 'The last recorded test restore failed, or its check command did.',
+  TEST_RESTORE_OVERDUE: 'The follower has missed at least two scheduled test restores.',
   ARCHIVE_WITHOUT_BASE:
     'Restate: no base precedes the newest archived records, so they cannot be restored yet.',
   PARTITION_SNAPSHOT_MISSING:

@@ -132,6 +132,11 @@ export class Archiver {
     if (this.#session !== undefined) this.#session.appendedAt = 0;
   }
 
+  /** See `Compactor.request`. */
+  requestCompaction(): void {
+    this.#session?.compactor.request();
+  }
+
   async close(): Promise<void> {
     const session = this.#session;
     this.#session = undefined;

@@ -21,7 +21,7 @@ export class Compactor {
   #cleaning: Promise<void> | undefined;
   #checkedAt = 0;
   #compactedAt = 0;
-  #isLeftBehind = false;
+  #isRequested = false;
   #mayDelete = true;
   #failure: PortError | undefined;
   #bug: { readonly error: unknown } | undefined;
@@ -39,6 +39,12 @@ export class Compactor {
     if (this.#writer.pendingBytes < MAX_PENDING_BYTES) return;
     await this.#compacting;
     if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** Makes the next round compact, which stores the pending records again if their batches were lost. */
+  request(): void {
+    this.#isRequested = true;
+    this.#checkedAt = 0;
   }
 
   /** Compacts if that is due, and waits for all background work. A failure loses nothing, because the batches remain. */
@@ -63,12 +69,12 @@ export class Compactor {
     const writer = this.#writer;
     const now = this.#deps.clock.now();
     this.#checkedAt = now;
-    if (await writer.adoptCheckpoints()) this.#isLeftBehind = true;
+    if (await writer.adoptCheckpoints()) this.#isRequested = true;
     const isOld = now - Math.max(writer.compactedUntil, this.#compactedAt) >= COMPACT_EVERY_MS;
-    if (!isOld && !this.#isLeftBehind && writer.pendingBytes < COMPACT_BYTES) return;
+    if (!isOld && !this.#isRequested && writer.pendingBytes < COMPACT_BYTES) return;
     await writer.compact();
     this.#compactedAt = now;
-    this.#isLeftBehind = false;
+    this.#isRequested = false;
     if (this.#mayDelete) this.#cleaning ??= this.#cleanUp();
   }
 

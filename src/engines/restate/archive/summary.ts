@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { positionSchema } from '../../../core/codec/common.ts';
 import { isFollowed } from '../../../core/restate/history.ts';
-import { Bases } from '../../../repository/restateBases/Bases.ts';
+import { KnownDamage } from '../../../repository/checks/KnownDamage.ts';
+import { ArchiveCheck } from '../../../repository/restateRecords/check.ts';
 import type { ArchiveProblem } from '../../../repository/restateRecords/format.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
-import { findRestorable } from '../../../repository/restateRecords/restorable.ts';
 
 /** A follower that is further behind than this raises an alarm, and `assess` reports it. */
 export const MAX_LAG_MS = 60_000;
@@ -40,6 +40,8 @@ export const archiveReportSchema = z.object({
   ),
   /** The ranges of moments that can be restored, oldest first. Both ends are included. */
   restorable: z.array(z.object({ history: z.number(), from: z.number(), until: z.number() })),
+  /** When the objects of these ranges were listed. */
+  checkedAt: z.number().exactOptional(),
   problems: z.array(archiveProblemSchema),
 });
 
@@ -68,9 +70,11 @@ export function describeGaps(gaps: readonly LogRange[]): string {
   return `Records ${named.join(', ')}${more} were trimmed or lost before they were archived.`;
 }
 
-/** Describes the archive without listing or downloading its chunks. Returns `undefined` if nothing was ever archived. */
+/** Describes the archive from listings, without downloading its chunks. Returns `undefined` if nothing was ever archived. */
 export async function describeArchive(archive: RecordArchive): Promise<ArchiveReport | undefined> {
-  const { histories, problems } = await archive.summarize();
+  const { repository, fingerprint } = archive;
+  const check = new ArchiveCheck(await KnownDamage.read(repository, fingerprint), fingerprint);
+  const { histories, problems, restorable } = await check.runTwiceIfDamaged();
   if (histories.length === 0 && problems.length === 0) return undefined;
   return {
     histories: histories.map(({ number, start, ...progress }) => ({
@@ -82,7 +86,7 @@ export async function describeArchive(archive: RecordArchive): Promise<ArchiveRe
       isFollowed: isFollowed(progress, histories),
       logs: progress.logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
     })),
-    restorable: await findRestorable(new Bases(archive.repository, archive.fingerprint), histories),
+    restorable: [...restorable],
     problems: problems.map(toProblemReport),
   };
 }

@@ -8,6 +8,7 @@ import type { Cluster } from '../../../engines/native/cluster.ts';
 import { type Judged, judge } from '../../../engines/native/clusterState.ts';
 import { newestPoint } from '../newestPoint.ts';
 import type { Assessment } from '../result.ts';
+import { findUnrestorable, lastTestRestore } from '../testRestore.ts';
 import { findClusterLost } from './clusterLost.ts';
 import { nextStep } from './nextStep.ts';
 import { assessData, buildReport } from './report.ts';
@@ -29,11 +30,16 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
     repository,
   );
   const takenAt = cluster.clock.now();
-  const [data, point] = await Promise.all([
+  const [data, point, tested] = await Promise.all([
     assessData(cluster, state),
     newestPoint(repository, cluster.clusterId, takenAt),
+    lastTestRestore(repository, cluster.clusterId, takenAt),
   ]);
-  const findings = [...findClusterLost(state, point.restorePoint), ...found];
+  const findings = [
+    ...findClusterLost(state, point.restorePoint),
+    ...found,
+    ...findUnrestorable({ ...point, ...tested }),
+  ];
   const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
     takenAt,
@@ -43,7 +49,7 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
     data,
     next: nextStep(cluster, state, findings),
   });
-  return { ...report, ...point };
+  return { ...report, ...point, ...tested };
 }
 
 /**

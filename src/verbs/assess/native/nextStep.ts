@@ -57,7 +57,9 @@ const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])
   ['verify', canRelease, '--apply'],
   ['log dismiss', always],
   ['backup', always],
+  ['restore-point create', always],
   ['backups verify', always],
+  ['backups test-restore', always],
   ['doctor', always],
   ['verify', always],
 ];

@@ -53,7 +53,8 @@ function backupBox({ backup: { lastVersion, behind, ageSeconds }, restorePoint }
   const age = (seconds: number | null): string =>
     seconds === null ? 'age unknown' : `${durationText(seconds * 1_000)} old`;
   const chips = [chip(tone, `version ${lastVersion}`, age(ageSeconds))];
-  if (restorePoint !== undefined) chips.push(chip('good', 'restore point', age(restorePoint.ageSeconds)));
+  if (restorePoint?.problems?.length) chips.push(chip('bad', 'restore point', 'damaged'));
+  else if (restorePoint) chips.push(chip('good', 'restore point', age(restorePoint.ageSeconds)));
   return box(tone, tone === 'warn' ? `Backup: ${behind} behind` : 'Backup', chips);
 }
 

@@ -1,11 +1,13 @@
 import { durationText, momentText } from '../../../cli/text.ts';
-import { nextCommand } from '../../../core/commandLine.ts';
+import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
+import type { FindingCode } from '../../../core/findings/finding.ts';
 import { describeArchive, describeGaps, MAX_LAG_MS } from '../../../engines/restate/archive/summary.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { Assessment } from '../result.ts';
+import { findUnrestorable } from '../testRestore.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 
 /**
@@ -14,6 +16,7 @@ import type { Checks, Found, RestateState } from './state.ts';
  */
 const GAP_CRITICAL_MS = 86_400_000;
 const FOLLOW = nextCommand('backup', '--follow', '--data');
+const BACK_UP = nextCommand('backup', '--data');
 
 /** Returns nothing if no record was ever archived. An unreachable repository is reported by another finding. */
 export async function assessArchive(
@@ -76,19 +79,28 @@ export const ARCHIVE_CHECKS: Checks = {
     );
   },
 
-  ARCHIVE_DAMAGED: ({ archive }) => {
-    const [first] = archive?.problems ?? [];
-    return (
-      first && {
-        message: `${first.key} in the record archive is ${first.state}. ${first.problem}`,
-        next: nextCommand('backups verify', '--data'),
-      }
-    );
+  ARCHIVE_DAMAGED: (state) => {
+    const { histories = [], restorable = [], problems: [first] = [] } = state.archive ?? {};
+    if (first === undefined) return undefined;
+    const message = `${first.key} in the record archive is ${first.state}. ${first.problem}`;
+    const [newest, range] = [histories.at(-1), restorable.at(-1)];
+    const isIntact = range !== undefined && range.history === newest?.number;
+    if (isIntact && range.until >= (newest.completeUntil ?? 0))
+      return { message, next: nextCommand('backups verify', '--data') };
+    const reach = range ? `No moment after ${momentText(range.until)}` : 'No moment';
+    const remedy = 'A new backup replaces the objects that the cluster can still supply.';
+    const found = advise(state, `${message} ${reach} can be restored. ${remedy}`, BACK_UP);
+    return { ...found, severity: 'critical' };
   },
+
+  RESTORE_POINT_DAMAGED: (state) => findShared(state, 'RESTORE_POINT_DAMAGED'),
+  TEST_RESTORE_FAILED: (state) => findShared(state, 'TEST_RESTORE_FAILED'),
+  TEST_RESTORE_OVERDUE: (state) => findShared(state, 'TEST_RESTORE_OVERDUE'),
 
   ARCHIVE_WITHOUT_BASE: (state) => {
     const newest = state.archive?.histories.at(-1);
     if (newest === undefined || state.archive?.restorable.at(-1)?.history === newest.number) return undefined;
+    if (state.archive?.problems.length !== 0) return undefined;
     return advise(
       state,
       `The records that were archived since ${momentText(newest.startedAt)} cannot be restored, because no base precedes them. A running follower takes one, or raises the alarm baseFailing.`,
@@ -96,13 +108,18 @@ export const ARCHIVE_CHECKS: Checks = {
   },
 };
 
+function findShared(state: RestateState, wanted: FindingCode): Found[] {
+  const found = findUnrestorable(state).filter(({ code }) => code === wanted);
+  return found.map(({ message, next }) => advise(state, message, next));
+}
+
 /** Lag and gaps are expected if records are only archived now and then. */
 function isFollowed({ histories }: NonNullable<Assessment['archive']>): boolean {
   return histories.slice(-2).some((history) => history.isFollowed);
 }
 
 /** The archive cannot keep up with a broken cluster, so the command that repairs the cluster comes first. */
-function advise({ logServers, metaStore }: RestateState, message: string): Found {
+function advise({ logServers, metaStore }: RestateState, message: string, next: NextCommand = FOLLOW): Found {
   const isHealthy = metaStore.health === 'ok' && logServers.every(({ state }) => state !== 'unreachable');
-  return { message, ...(isHealthy && { next: FOLLOW }) };
+  return { message, ...(isHealthy && { next }) };
 }

@@ -19,6 +19,7 @@ import { outdatedStore } from '../../../engines/restate/observeLogs.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { newestPoint } from '../newestPoint.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';
+import { lastTestRestore } from '../testRestore.ts';
 import { assessArchive } from './archive.ts';
 import { assessBackup } from './backup.ts';
 import { awaitChange } from './changes.ts';
@@ -110,8 +111,13 @@ async function assessOnce(
   const saved = await assessBackup(deps.backups, rebuilt.identity, store.registers, clock.now());
   const { lastVersion, behind, ageSeconds, last = null } = saved;
   const backup = { lastVersion, behind, ageSeconds, last };
-  const fingerprint = rebuilt.identity?.fingerprint.toString();
+  const fingerprint = rebuilt.identity?.fingerprint;
   const point = await newestPoint(deps.backups?.repository, fingerprint, clock.now());
+  const tested = await lastTestRestore(
+    deps.backups?.repository,
+    fingerprint ?? deps.fingerprint,
+    clock.now(),
+  );
   const logs = await assessLogs(deps.cluster, observation, rebuilt, backup);
   const nodeInfo = await assessNodes(deps.cluster, observation, rebuilt, settings);
   const copyInfo = await assessCopies({ deps, clock }, { observation, rebuilt, logs, settings });
@@ -136,6 +142,8 @@ async function assessOnce(
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
   const findings = runChecks({
     ...state,
+    ...point,
+    ...tested,
     ...nodeInfo,
     ...copyInfo,
     saved,
@@ -166,6 +174,7 @@ async function assessOnce(
     },
     ...state,
     ...point,
+    ...tested,
     takenAt: clock.now(),
     backup,
     findings,

@@ -7,7 +7,10 @@ import type { CopyInfo } from './copies.ts';
 import type { NodeInfo } from './servers.ts';
 
 /** Everything that the checks of a Restate cluster read. */
-export interface RestateState extends Pick<Assessment, 'metaStore' | 'logs' | 'archive'>, NodeInfo, CopyInfo {
+export interface RestateState
+  extends Pick<Assessment, 'metaStore' | 'logs' | 'archive' | 'restorePoint' | 'testRestore'>,
+    NodeInfo,
+    CopyInfo {
   readonly partitions: NonNullable<Assessment['partitions']>;
   readonly saved: RegistersBackupState;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */

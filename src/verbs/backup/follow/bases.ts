@@ -3,11 +3,11 @@ import type { History } from '../../../core/restate/history.ts';
 import { takeContinuedBase } from '../../../engines/restate/archive/continuedBase.ts';
 import type { BaseDeps } from '../../../engines/restate/base.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
-import { Bases } from '../../../repository/restateBases/Bases.ts';
+import type { BaseRef } from '../../../repository/restateBases/Bases.ts';
+import { findUsableBase } from '../../../repository/restateRecords/check.ts';
 import { SETS_KEPT } from '../../../repository/restateRecords/expiredSets.ts';
 import { applyArchivePrune, planArchivePrune } from '../../../repository/restateRecords/prune.ts';
-import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
-import { findContinuedBase } from '../../../repository/restateRecords/restorable.ts';
+import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import type { Clock, Random, Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { Alarms } from './log.ts';
@@ -48,7 +48,8 @@ export class BaseKeeper {
   readonly #schedule: BaseSchedule;
   readonly #pruner: Pruner;
   /** The newest base that the current history continues. */
-  #newest: { readonly history: number; readonly at: number } | undefined;
+  #newest: (Pick<BaseRef, 'id' | 'at'> & { readonly history: number }) | undefined;
+  #mustReplace = false;
 
   constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
     this.#deps = deps;
@@ -56,8 +57,18 @@ export class BaseKeeper {
     this.#pruner = new Pruner(deps);
   }
 
-  get newestAt(): number | undefined {
-    return this.#newest?.at;
+  get newest(): Pick<BaseRef, 'id' | 'at'> | undefined {
+    return this.#newest;
+  }
+
+  /** The moments from this time on are retained. */
+  get keepFrom(): number {
+    return this.#deps.clock.now() - this.#schedule.keepMs;
+  }
+
+  /** Takes a base at once, unless there is a later one than the unusable base of this time. */
+  replace(at: number): void {
+    if ((this.#newest?.at ?? 0) <= at) this.#mustReplace = true;
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -80,7 +91,7 @@ export class BaseKeeper {
   }
 
   async #takeIfDue(signal: AbortSignal): Promise<void> {
-    const { records, clock, random, alarms, emit } = this.#deps;
+    const { records, random, alarms, emit } = this.#deps;
     const {
       archive,
       status: { history },
@@ -89,23 +100,27 @@ export class BaseKeeper {
     const isCurrent = records.status.storedBytes > 0 && history?.completeUntil !== undefined;
     if (archive === undefined || history === undefined || !isCurrent || !this.#isDue(history)) return;
     // A restore point or another follower may have taken a base meanwhile.
-    const bases = new Bases(archive.repository, archive.fingerprint);
-    const known = await findContinuedBase(bases, (await bases.list()).toReversed(), history);
-    if (known !== undefined) this.#newest = { history: history.number, at: known.at };
+    const known = await findUsableBase(
+      new RecordArchive(this.#deps.repository, archive.fingerprint),
+      history,
+    );
+    if (known !== undefined) this.#newest = { history: history.number, id: known.id, at: known.at };
     const base = this.#isDue(history)
       ? await takeContinuedBase({ ...this.#deps, signal }, random.ulid(), (at) =>
           this.#awaitArchive(at, signal),
         )
       : undefined;
-    if (base !== undefined) this.#newest = { history: history.number, at: base.at };
+    if (base !== undefined) this.#newest = { history: history.number, id: base.id, at: base.at };
+    if (base !== undefined) this.#mustReplace = false;
     alarms.clear(null, 'baseFailing', 'archiveGap');
-    const deleted = await this.#pruner.prune(archive, clock.now() - this.#schedule.keepMs);
+    const deleted = await this.#pruner.prune(archive, this.keepFrom);
     if (base !== undefined)
       emit({ event: 'base', id: base.id, at: base.at, history: history.number, deleted });
   }
 
   #isDue({ number }: History): boolean {
     const newest = this.#newest;
+    if (this.#mustReplace) return true;
     return newest?.history !== number || this.#deps.clock.now() >= newest.at + this.#schedule.everyMs;
   }
 

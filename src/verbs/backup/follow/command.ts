@@ -1,24 +1,28 @@
 import type { Cli, Clusters, Endpoints, Files, Servers } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
-import { durationText, momentText } from '../../../cli/text.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
-import { describeGeneration } from '../../../core/generation.ts';
 import { backupDeps, setBackupDeps } from '../../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../../engines/connection.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { ownRepository, readRequirements } from '../../../engines/native/ownRepository.ts';
 import { openPoints, ownClusterKey } from '../../../engines/restorePoints.ts';
-import { versionsText } from '../../../plans/text.ts';
-import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
+import type { Repository, RepositoryGuarantees } from '../../../repository/Repository.ts';
+import { SetBackups } from '../../../repository/registerSets.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import { silentReporter } from '../../../system/ports.ts';
 import { openWebhook } from '../../assess/webhook.ts';
 import { createPoint } from '../../restore-point/create.ts';
 import { BASE_EVERY_MS, recordBackupDeps } from '../restateData.ts';
 import { BaseKeeper, Pruner } from './bases.ts';
-import { type BackupFollower, Follower } from './follow.ts';
+import { CountedRepository } from './checks/CountedRepository.ts';
+import type { Inspector } from './checks/inspection.ts';
+import { NativeInspector } from './checks/NativeInspector.ts';
+import { RestateInspector } from './checks/RestateInspector.ts';
+import { createChecks, parseCheckOptions } from './checks/start.ts';
+import { formatEvent } from './eventText.ts';
+import { type BackupFollower, Follower, type FollowStatus } from './follow.ts';
 import type { Alarms } from './log.ts';
 import { listMetrics } from './metrics.ts';
 import { PointKeeper } from './points.ts';
@@ -36,6 +40,7 @@ export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
 export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('--log cannot be combined with --follow, which backs up every log.');
+  const checkOptions = await parseCheckOptions(connection, options);
   const webhook = await openWebhook(app, options);
   const emit = (event: FollowEvent) => {
     app.out.line(event, formatEvent(event));
@@ -47,13 +52,16 @@ export async function follow(app: BackupApp, connection: AnyConnection, options:
       : await beginNative(app, connection, { options, emit });
   if (begun === undefined) return EXIT.interrupted;
   const { follower, repositoryId, repository } = begun;
-  const metrics = await serveMetrics(app, options, follower);
+  const keeper = createKeeper(app, connection, { options, emit, alarms: follower.alarms });
+  const parts = { connection, follower, counted: begun.counted, inspector: begun.inspect(keeper), emit };
+  const checks = createChecks(app, parts, checkOptions);
+  const metrics = await serveMetrics(app, options, () => ({ ...follower.status(), ...checks.status() }));
   const { problems, ...guarantees } = begun.guarantees;
   emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
-  const keeper = createKeeper(app, connection, { options, emit, alarms: follower.alarms });
   await Promise.all([
     follower.run(app.signal, heartbeat(app, options.text('heartbeatUrl'), follower)),
     keeper?.run(app.signal),
+    checks.run(app.signal),
   ]);
   return lastWord(follower, emit);
 }
@@ -63,6 +71,8 @@ interface Begun {
   readonly guarantees: RepositoryGuarantees;
   readonly repository: string;
   readonly repositoryId: string | null;
+  readonly counted: CountedRepository;
+  readonly inspect: (keeper: PointKeeper | undefined) => Inspector;
 }
 
 interface Asked {
@@ -88,7 +98,17 @@ async function beginNative(
   });
   if (prepared === undefined) return undefined;
   const follower = new Follower(deps, prepared.guarantees);
-  return { ...prepared, follower, repository: snapshots.repository.url };
+  const counted = new CountedRepository(snapshots.repository);
+  const inspect: Begun['inspect'] = (keeper) =>
+    new NativeInspector({
+      ...deps,
+      damage: counted.damage,
+      writtenBy: `vlog-dr ${app.version}`,
+      config,
+      listHeld: () => follower.status().logs.flatMap(({ held }) => held ?? []),
+      keeper,
+    });
+  return { ...prepared, follower, repository: snapshots.repository.url, counted, inspect };
 }
 
 async function beginRestate(
@@ -101,26 +121,42 @@ async function beginRestate(
   const guarantees = await whenReady(connection, signal, () => repository.probe());
   if (guarantees === undefined) return undefined;
   const { checkMs } = parseOptions(options);
-  const followRegisters = (cachedVersions?: () => string | undefined): SetFollower =>
-    new SetFollower({ ...deps, clock: connection.clock, checkMs, emit, cachedVersions }, guarantees);
-  const follower = options.flag('data')
-    ? withRecords(followRegisters, connection, version, { options, emit })
-    : followRegisters();
-  return { follower, guarantees, repository: repository.url, repositoryId: null };
+  const counted = new CountedRepository(repository);
+  const { damage } = counted;
+  const { clock } = connection;
+  // Damaged sets and chunks are hidden from the writers, so that a new backup does not rely on them.
+  const backups = new SetBackups({ repository: damage.intact, clock, writtenBy: `vlog-dr ${version}` });
+  // An explicit --check-every applies to every register.
+  const hasInterval = options.text('checkEvery') !== undefined;
+  const cachedVersions = (): string | undefined => (hasInterval ? undefined : data?.records.cachedVersions);
+  const registers = new SetFollower({ ...deps, backups, clock, checkMs, emit, cachedVersions }, guarantees);
+  const data: DataTasks | undefined = options.flag('data')
+    ? withRecords(registers, connection, version, { options, emit, intact: damage.intact })
+    : undefined;
+  return {
+    follower: data === undefined ? registers : new DataFollower({ registers, ...data }),
+    guarantees,
+    repository: repository.url,
+    repositoryId: null,
+    counted,
+    inspect: (keeper) => new RestateInspector({ ...deps, clock, damage, registers, data, keeper }),
+  };
+}
+
+interface DataTasks {
+  readonly records: RecordFollower;
+  readonly bases: BaseKeeper;
 }
 
 function withRecords(
-  followRegisters: (cachedVersions: () => string | undefined) => SetFollower,
+  registers: SetFollower,
   connection: RestateConnection,
   version: string,
-  { options, emit }: Asked,
-): BackupFollower {
+  { options, emit, intact }: Asked & { readonly intact: Repository },
+): DataTasks {
   const deps = recordBackupDeps(connection, version);
-  // An explicit --check-every applies to every register.
-  const hasInterval = options.text('checkEvery') !== undefined;
-  const registers = followRegisters(() => (hasInterval ? undefined : records.cachedVersions));
   const { alarms } = registers;
-  const records: RecordFollower = new RecordFollower({ ...deps, alarms, emit });
+  const records = new RecordFollower({ ...deps, alarms, emit });
   const pointsEveryMs = options.duration('restorePoints');
   const schedule = {
     // Each restore point includes a base. If points are scheduled, a separate base is needed only if a point's base is
@@ -131,8 +167,11 @@ function withRecords(
   const reporter = { ...silentReporter, warn: (message: string) => deps.reporter.warn(message) };
   const { backups } = setBackupDeps(connection);
   const lockedDays = connection.config.repository?.retention?.days;
-  const bases = new BaseKeeper({ ...deps, backups, lockedDays, reporter, records, alarms, emit }, schedule);
-  return new DataFollower({ registers, records, bases });
+  const bases = new BaseKeeper(
+    { ...deps, repository: intact, backups, lockedDays, reporter, records, alarms, emit },
+    schedule,
+  );
+  return { records, bases };
 }
 
 const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
@@ -189,15 +228,15 @@ function parseOptions(options: Options): FollowDeps['options'] {
 async function serveMetrics(
   app: BackupApp,
   options: Options,
-  follower: BackupFollower,
+  status: () => FollowStatus,
 ): Promise<string | null> {
   const port = options.count('metricsPort');
   if (port === undefined) return null;
   const server = await app.serveMetrics({
     host: options.text('metricsHost') ?? '127.0.0.1',
     port,
-    metrics: () => listMetrics(follower.status(), app.clock.now()),
-    isHealthy: () => follower.status().isBackedUp,
+    metrics: () => listMetrics(status(), app.clock.now()),
+    isHealthy: () => status().isBackedUp,
   });
   app.defer(() => server.stop());
   return server.url;
@@ -235,48 +274,6 @@ function lastWord(follower: BackupFollower, emit: FollowDeps['emit']): ExitCode 
     alarms,
   });
   return ok ? EXIT.done : EXIT.attention;
-}
-
-const HISTORY_REASONS = {
-  first: '',
-  gap: ', after a gap',
-  diverged: ', because a recovery or a restore changed the logs',
-} as const;
-
-function formatEvent(event: FollowEvent): string {
-  switch (event.event) {
-    case 'started': {
-      const metrics = event.metrics === null ? '' : `, metrics at ${event.metrics}`;
-      return [
-        `backing up continuously to ${event.repository}${metrics}`,
-        ...event.problems.map((one) => `NOT GUARANTEED: ${one}`),
-      ].join('\n');
-    }
-    case 'following':
-      return `log ${event.logId}: ${event.from === null ? 'from its first version' : `after version ${event.from}`}`;
-    case 'snapshot': {
-      const more = [
-        event.added.length > 0 ? `with ${event.added.join(', ')}` : '',
-        event.gaps.length > 0 ? `without ${event.gaps.join(', ')}` : '',
-      ].filter((text) => text !== '');
-      const was = event.outcome === 'there' ? 'already existed' : 'written';
-      return `log ${event.logId}: version ${event.version} of generation ${describeGeneration(event.generation)} ${[was, ...more].join(', ')}`;
-    }
-    case 'registers':
-      return `${event.id}: ${versionsText(event.versions)}${event.source === 'caches' ? ", from the nodes' caches" : ''}`;
-    case 'restorePoint':
-      return `restore point ${event.id}: appends paused for ${durationText(event.pauseMs)}${event.deleted.length === 0 ? '' : `, ${event.deleted.length} older ones deleted`}`;
-    case 'history':
-      return `archiving records into ${event.isNew ? `the new history ${event.number}${HISTORY_REASONS[event.reason]}` : `history ${event.number}`}`;
-    case 'base':
-      return `base ${event.id}: moments from ${momentText(event.at)} on can be restored${event.deleted === 0 ? '' : `; ${event.deleted} expired objects deleted`}`;
-    case 'alarm':
-      return `ALARM ${event.kind}: ${event.message}`;
-    case 'cleared':
-      return `cleared: ${event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
-    case 'ended':
-      return `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ${event.gaps} gaps, ${event.failures} failed attempts${event.ok ? '' : '; attention is needed'}`;
-  }
 }
 
 const PATIENCE_MS = 30_000;

@@ -6,6 +6,8 @@ import type { RepositoryGuarantees } from '../../../repository/Repository.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { assess } from '../../assess/native/assess.ts';
+import type { CheckStatus } from './checks/RepositoryChecker.ts';
+import type { TestRestoreStatus } from './checks/TestRestorer.ts';
 import { Alarms, LogFollower } from './log.ts';
 import type { RecordsStatus } from './records.ts';
 import {
@@ -33,6 +35,9 @@ export interface FollowStatus {
   readonly registers?: RegistersStatus;
   /** Restate with `--data` only. `baseAt` is the time of the newest base that the records continue. */
   readonly records?: RecordsStatus & { readonly baseAt?: number };
+  readonly checks?: CheckStatus;
+  /** With `--test-restore` only. */
+  readonly testRestore?: TestRestoreStatus;
 }
 
 export interface RegistersStatus {

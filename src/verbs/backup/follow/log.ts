@@ -103,9 +103,16 @@ export class LogFollower {
   /** Resumes from the newest snapshot. Throws if it is damaged, because its chain is then unknown. */
   async #resume(): Promise<void> {
     const { logId } = this.status;
-    const newest = await this.#deps.snapshots.newest(logId);
+    const { cluster, snapshots } = this.#deps;
+    const newest = await snapshots.newest(logId);
+    if (newest !== undefined && 'problem' in newest && newest.stored !== undefined) {
+      // Only parts of the snapshot are lost. They are written again if the register still holds its chain.
+      const register = await cluster.metaStore.get(logId);
+      if (register && chainDigest(register) === newest.stored.chainDigest)
+        await snapshots.ensureSnapshot(register);
+    }
     if (newest !== undefined)
-      this.status.held = 'document' in newest ? newest.document : await this.#deps.snapshots.read(newest.ref);
+      this.status.held = 'document' in newest ? newest.document : await snapshots.read(newest.ref);
     if (!this.#isResumed)
       this.#deps.emit({ event: 'following', logId, from: this.status.held?.chain.version ?? null });
     this.#isResumed = true;

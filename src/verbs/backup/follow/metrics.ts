@@ -84,7 +84,7 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
       name: 'vlog_dr_alarms',
       help: 'Active alarms, by kind.',
       type: 'gauge',
-      samples: ALARM_KINDS.filter((kind) => kind !== 'gap').map((kind) => ({
+      samples: ALARM_KINDS.filter((kind) => kind !== 'gap' && kind !== 'olderBackupDamaged').map((kind) => ({
         labels: { kind },
         value: status.alarms.filter((alarm) => alarm.kind === kind).length,
       })),
@@ -103,15 +103,47 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
     })),
     ...(status.registers ? listSetMetrics({ ...status.registers, isBackedUp: status.isBackedUp }, now) : []),
     ...(status.records ? listArchiveMetrics(status.records, now) : []),
+    ...(status.checks ? listCheckMetrics(status.checks, now) : []),
+    ...(status.testRestore ? listTestMetrics(status.testRestore, now) : []),
+  );
+}
+
+function listCheckMetrics(status: NonNullable<FollowStatus['checks']>, now: number): Metric[] {
+  const { checkedAt, everyMs, readSince = checkedAt, problems, problemsTotal } = status;
+  return [
+    one('verify_age_seconds', 'Time since the objects were last checked to exist.', seconds(now - checkedAt)),
+    one('verify_interval_seconds', 'The current pause between two checks.', seconds(everyMs)),
+    one(
+      'verify_read_age_seconds',
+      'The longest time for which an object has not been read.',
+      seconds(now - readSince),
+    ),
+    one('unusable_objects', 'Objects of the backups that are missing or damaged.', problems),
+    counter(
+      'lost_objects_total',
+      'Objects found missing or damaged, even if they were replaced.',
+      problemsTotal,
+    ),
+  ];
+}
+
+function listTestMetrics(status: NonNullable<FollowStatus['testRestore']>, now: number): Metric[] {
+  const { everyMs, since, last } = status;
+  return listOf(
+    one('test_restore_interval_seconds', 'The value of --test-restore.', seconds(everyMs)),
+    one(
+      'test_restore_age_seconds',
+      'Time since the last test restore began, or since the follower started if there has been none.',
+      seconds(now - since),
+    ),
+    last !== undefined && one('test_restore_ok', 'Whether the last test restore passed.', Number(last.ok)),
+    last !== undefined &&
+      one('test_restore_duration_seconds', 'Duration of the last test restore.', last.durationMs / 1000),
   );
 }
 
 function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, now: number): Metric[] {
   const { history, completeUntil, records, storedBytes, gaps, failures, baseAt } = status;
-  const counter = (name: string, help: string, value: number): Metric => ({
-    ...one(name, help, value),
-    type: 'counter',
-  });
   return listOf(
     one(
       'archive_lag_seconds',
@@ -144,6 +176,10 @@ function ofRegisters(name: string, registers: RegistersStatus | undefined): Metr
 
 function one(name: string, help: string, value: number): Metric {
   return { name: `vlog_dr_${name}`, help, type: 'gauge', samples: [{ labels: {}, value }] };
+}
+
+function counter(name: string, help: string, value: number): Metric {
+  return { ...one(name, help, value), type: 'counter' };
 }
 
 function seconds(ms: number): number {

@@ -35,10 +35,22 @@ export class PointKeeper {
   readonly #options: KeeperOptions;
   /** Whether the warning that old points cannot be deleted has been printed. */
   #saidThatTheyStay = false;
+  #newest: Pick<PointRef, 'id' | 'at'> | undefined;
+  #wake = new AbortController();
 
   constructor(deps: KeeperDeps, options: KeeperOptions) {
     this.#deps = deps;
     this.#options = options;
+  }
+
+  /** The newest point that this follower created. */
+  get newest(): Pick<PointRef, 'id' | 'at'> | undefined {
+    return this.#newest;
+  }
+
+  /** Creates the next point at once. */
+  request(): void {
+    this.#wake.abort();
   }
 
   /** When told to stop, resolves after the point that is being created. */
@@ -46,8 +58,10 @@ export class PointKeeper {
     const { clock } = this.#deps;
     const { everyMs } = this.#options;
     let due = await this.#firstDue();
+    signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
     while (!signal.aborted) {
-      await rest(clock, Math.max(0, due - clock.now()), signal);
+      await rest(clock, Math.max(0, due - clock.now()), this.#wake.signal);
+      this.#wake = new AbortController();
       if (signal.aborted) return;
       due = clock.now() + ((await this.#makeOne(signal)) ? everyMs : Math.min(everyMs, RETRY_MS));
     }
@@ -67,6 +81,7 @@ export class PointKeeper {
   async #makeOne(signal: AbortSignal): Promise<boolean> {
     try {
       const { id, at, pauseMs, tries } = await this.#deps.make();
+      this.#newest = { id, at };
       this.#deps.alarms.clear(null, 'restorePointFailing');
       this.#deps.emit({ event: 'restorePoint', id, at, pauseMs, tries, deleted: await this.#prune(id) });
       return true;

@@ -61,6 +61,11 @@ export class RecordFollower {
     this.#archiver.requestHeartbeat();
   }
 
+  /** Stores the records that are still in memory again. */
+  requestCompaction(): void {
+    this.#archiver.requestCompaction();
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const pacer = new RoundPacer();

@@ -28,6 +28,9 @@ const OF_OTHER_TASKS: readonly AlarmKind[] = [
   'archiveBehind',
   'archiveFailing',
   'baseFailing',
+  'backupDamaged',
+  'verifyFailing',
+  'testRestoreFailing',
 ];
 
 /**
@@ -44,6 +47,8 @@ export class SetFollower implements BackupFollower {
   #snapshots = 0;
   #failures = 0;
   #savedAt: number | undefined;
+  #saved: { readonly fingerprint: bigint; readonly id: string } | undefined;
+  #mustSave = false;
   #metaStore: MetaStoreHealth['health'] | undefined;
 
   constructor(deps: FollowSetsDeps, { problems }: Pick<RepositoryGuarantees, 'problems'>) {
@@ -67,6 +72,17 @@ export class SetFollower implements BackupFollower {
     };
   }
 
+  /** The newest backup that this follower wrote or found. */
+  get saved(): { readonly fingerprint: bigint; readonly id: string } | undefined {
+    return this.#saved;
+  }
+
+  /** Makes the next check compare the registers with the repository, even if they have not changed. */
+  saveAgain(): void {
+    this.#mustSave = true;
+    this.#unchanged = undefined;
+  }
+
   #standsNothingBut(...kinds: readonly AlarmKind[]): boolean {
     return this.#versions.size > 0 && this.alarms.all().every(({ kind }) => kinds.includes(kind));
   }
@@ -86,7 +102,7 @@ export class SetFollower implements BackupFollower {
     if (cached !== undefined && cached === last?.cached && Math.abs(at - last.at) < UNCACHED_CHECK_MS) return;
     this.#unchanged = undefined;
     const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
-    const isRetained = this.#standsNothingBut('repositoryUnsafe', ...OF_OTHER_TASKS);
+    const isRetained = !this.#mustSave && this.#standsNothingBut('repositoryUnsafe', ...OF_OTHER_TASKS);
     if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) {
       this.#unchanged = { at, cached };
       return;
@@ -104,6 +120,8 @@ export class SetFollower implements BackupFollower {
     this.alarms.clear(null, 'repositoryFailing');
     this.#versions = new Map(Object.entries(saved.versions));
     this.#savedAt = this.#deps.clock.now();
+    this.#saved = { fingerprint: taken.owner.fingerprint, id: saved.id };
+    this.#mustSave = false;
     if (saved.outcome === 'there') return;
     this.#snapshots += 1;
     this.#deps.emit({ event: 'registers', ...saved });

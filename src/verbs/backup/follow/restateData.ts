@@ -24,7 +24,7 @@ export class DataFollower implements BackupFollower {
   status(): FollowStatus {
     this.#records.checkLag();
     const status = this.#registers.status();
-    const baseAt = this.#bases.newestAt;
+    const baseAt = this.#bases.newest?.at;
     return {
       ...status,
       isBackedUp: status.isBackedUp && baseAt !== undefined,

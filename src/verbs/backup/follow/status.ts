@@ -5,6 +5,7 @@ import type { LogId } from '../../../core/ids.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { archiveReportSchema, logRangeSchema } from '../../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../../engines/restate/backup.ts';
+import { testRestoreSchema } from '../../../repository/checks/documents.ts';
 import type { SnapshotDocument } from '../../../repository/snapshots/format.ts';
 import type { Snapshots } from '../../../repository/snapshots/Snapshots.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
@@ -102,6 +103,14 @@ export const ALARM_KINDS = [
   'archiveFailing',
   /** Restate: no base could be taken when one was due. */
   'baseFailing',
+  /** An object that the newest snapshot, restore point or moment needs is missing or damaged. */
+  'backupDamaged',
+  /** An object that only older backups need is missing or damaged. It is reported once. */
+  'olderBackupDamaged',
+  /** The background check of the repository fails. */
+  'verifyFailing',
+  /** The last test restore failed. */
+  'testRestoreFailing',
 ] as const;
 export type AlarmKind = (typeof ALARM_KINDS)[number];
 
@@ -165,6 +174,8 @@ export const followEventSchema = z.discriminatedUnion('event', [
     history: z.number(),
     deleted: z.number(),
   }),
+  /** With `--test-restore`: a test has ended. */
+  z.object({ event: z.literal('testRestore'), ...testRestoreSchema.shape }),
   z.object({ event: z.literal('alarm'), ...alarm }),
   z.object({ event: z.literal('cleared'), ...alarm }),
   z.object({

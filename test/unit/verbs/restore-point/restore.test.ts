@@ -91,7 +91,7 @@ test('restores every log into an empty cluster as of the point, and accepts appe
   await append(lost, LOGS[0] as LogId, 'later');
   const { repository, clusterId } = lost;
   expect(await newestPoint(repository, clusterId, made.at + 60_000)).toEqual({
-    restorePoint: { id: made.id, ageSeconds: 60 },
+    restorePoint: { id: made.id, ageSeconds: 60, checkedAt: made.at + 60_000, problems: [] },
   });
   const world = await TestCluster.empty({ clusterId: OTHER, repository, seed: 7 });
   const point = await pointOf(lost);

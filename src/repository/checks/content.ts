@@ -1,0 +1,58 @@
+import { sha256 } from '../../core/canonical.ts';
+import type { Decoded } from '../../core/codec/chain.ts';
+import { decodeDataManifest } from '../data/format.ts';
+import { type Repository, readObject } from '../Repository.ts';
+import { decodeRegisterSet } from '../registerSet.ts';
+import { decodeBase } from '../restateBases/format.ts';
+import { readCheckpoint, readFloor, readRecordObject } from '../restateRecords/format.ts';
+import { HistoryKeys } from '../restateRecords/keys.ts';
+import { digestInKey } from '../signed/names.ts';
+import { decodeLogDocument } from '../snapshots/format.ts';
+import { decodePart, digestSegments } from '../snapshots/parts.ts';
+import { decodeRestorePoint } from '../snapshots/restorePoint.ts';
+
+type Read = (repository: Repository, key: string, match: string[]) => Promise<Decoded<unknown> | undefined>;
+
+const MISMATCH = { ok: false, problem: 'It does not match the digest in its name.' } as const;
+
+function decodeWith(decode: (bytes: Uint8Array, key: string) => Decoded<unknown>): Read {
+  return (repository, key) => readObject(repository, key, (bytes) => decode(bytes, key));
+}
+
+/** How each kind of object is read and validated, by the form of its key. */
+const READERS: readonly (readonly [key: RegExp, read: Read])[] = [
+  [
+    /\.(chunk|entries)$/,
+    decodeWith((value, key) => (sha256(value) === digestInKey(key) ? { ok: true, value } : MISMATCH)),
+  ],
+  [/\.records$/, readRecordObject],
+  [/^restore-points\/.*\.json$/, decodeWith(decodeRestorePoint)],
+  [/^restate\/\d+\/sets\/.*\.json$/, decodeWith(decodeRegisterSet)],
+  [/^restate-bases\/\d+\/bases\/.*\.json$/, decodeWith(decodeBase)],
+  [/^restate-records\/\d+\/\d+\/floors\/\d+\.json$/, readFloor],
+  [
+    /^restate-records\/(\d+)\/(?:histories\/)?(\d+)(?:\/checkpoints\/(\d+))?\.json$/,
+    (repository, _, [, fingerprint = '', history, checkpoint = '0']) =>
+      readCheckpoint(repository, new HistoryKeys(BigInt(fingerprint), Number(history)), Number(checkpoint)),
+  ],
+  [/^clusters\/[^/]+\/logs\/.*\.json$/, decodeWith(decodeLogDocument)],
+  [/^clusters\/[^/]+\/data\/.*\.json$/, decodeWith(decodeDataManifest)],
+  [
+    /^clusters\/[^/]+\/chain-parts\/.*\.json$/,
+    decodeWith((bytes, key) => {
+      const part = decodePart(bytes);
+      return !part.ok || key.includes(digestSegments(part.value)) ? part : MISMATCH;
+    }),
+  ],
+];
+
+/** Downloads an object and returns the reason why it is damaged. A missing object or a later format has none. */
+export async function findDamage(repository: Repository, key: string): Promise<string | undefined> {
+  for (const [pattern, read] of READERS) {
+    const match = pattern.exec(key);
+    if (match === null) continue;
+    const found = await read(repository, key, match);
+    return found?.ok === false && !('isUnknownVersion' in found) ? found.problem : undefined;
+  }
+  return undefined;
+}

@@ -1,0 +1,35 @@
+import { type BackendOptions, repositoryScheme } from '../backends.ts';
+import { parseBucketAddress } from '../bucketAddress.ts';
+import type { LifecycleRule } from './LifecycleRule.ts';
+
+/** The first components of the repository's keys. Other data may share its prefix. */
+const OWN_NAMES = [
+  'repository.json',
+  'clusters/',
+  'kept/',
+  'restore-points/',
+  'restate/',
+  'restate-bases/',
+  'restate-records/',
+];
+
+/**
+ * Returns the bucket's rules that apply to objects of the repository, or `undefined` if its service does not reveal
+ * them. No age is safe, because new backups keep using old objects. Throws `PortError` if the rules cannot be read.
+ */
+export async function findHarmfulRules(options: BackendOptions): Promise<LifecycleRule[] | undefined> {
+  const scheme = repositoryScheme(options.url);
+  if (scheme !== 's3' && scheme !== 'gs') return undefined;
+  const { bucket, prefix } = parseBucketAddress(scheme, options.url);
+  const rules =
+    scheme === 's3'
+      ? await (await import('./s3Lifecycle.ts')).readS3Rules(bucket, options)
+      : await (await import('./gcsLifecycle.ts')).readGcsRules(bucket, options);
+  return rules.filter(({ prefixes }) => prefixes.some((one) => reachesRepository(one, prefix)));
+}
+
+function reachesRepository(rulePrefix: string, prefix: string): boolean {
+  return OWN_NAMES.some(
+    (name) => (prefix + name).startsWith(rulePrefix) || rulePrefix.startsWith(prefix + name),
+  );
+}

@@ -1,0 +1,58 @@
+import { durationText, momentText } from '../../cli/text.ts';
+import { nextCommand } from '../../core/commandLine.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import type { Finding } from '../../core/findings/finding.ts';
+import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
+import type { Repository } from '../../repository/Repository.ts';
+import type { Assessment } from './result.ts';
+
+/** Reads the result of the last test restore. An unreachable repository is reported as a separate finding. */
+export async function lastTestRestore(
+  repository: Repository | undefined,
+  cluster: CheckedCluster | undefined,
+  now: number,
+): Promise<Pick<Assessment, 'testRestore'>> {
+  if (repository === undefined || cluster === undefined) return {};
+  const result = await ignorePortError(() => openTestRestores(repository, cluster).newest());
+  if (result === undefined) return {};
+  return {
+    testRestore: { ...result, ageSeconds: Math.max(0, Math.round((now - result.startedAt) / 1_000)) },
+  };
+}
+
+/** A test may run for this long even if its interval is shorter. */
+const GRACE_MS = 3_600_000;
+
+type Found = Pick<Finding, 'code' | 'message'> & { readonly next: NonNullable<Finding['next']> };
+
+/** The findings about the newest restore point and the last test restore. They are the same for both engines. */
+export function findUnrestorable({
+  restorePoint,
+  testRestore,
+}: Pick<Assessment, 'restorePoint' | 'testRestore'>): Found[] {
+  const found: Found[] = [];
+  const [problem] = restorePoint?.problems ?? [];
+  if (restorePoint !== undefined && problem !== undefined)
+    found.push({
+      code: 'RESTORE_POINT_DAMAGED',
+      message: `The newest restore point, ${restorePoint.name ?? restorePoint.id}, cannot be restored from the repository: ${problem} A new point uploads the data that the cluster still holds.`,
+      next: nextCommand('restore-point create'),
+    });
+  if (testRestore === undefined) return found;
+  const { ok, startedAt, ageSeconds, everyMs = Infinity, hasCheck, problems } = testRestore;
+  const next = nextCommand('backups test-restore', '--record');
+  const check = hasCheck ? ' That test ran a check command; add `--check` to run it again.' : '';
+  if (!ok)
+    found.push({
+      code: 'TEST_RESTORE_FAILED',
+      message: `The test restore of ${momentText(startedAt)} failed. ${problems.join(' ')}${check}`,
+      next,
+    });
+  else if (ageSeconds * 1_000 > 2 * everyMs + GRACE_MS)
+    found.push({
+      code: 'TEST_RESTORE_OVERDUE',
+      message: `A test restore is due every ${durationText(everyMs)}, but the last one was at ${momentText(startedAt)}. Check that the follower still runs with --test-restore. A test that is recorded by hand ends this warning.`,
+      next,
+    });
+  return found;
+}

@@ -1,0 +1,198 @@
+import type { Chain } from '../../../../core/chain.ts';
+import { compareMoments } from '../../../../core/generation.ts';
+import type { ClusterId } from '../../../../core/ids.ts';
+import { backupData } from '../../../../engines/native/backupData.ts';
+import type { Cluster } from '../../../../engines/native/cluster.ts';
+import { ownRepository, toRequirement } from '../../../../engines/native/ownRepository.ts';
+import { replaceManifests, replaceObjects } from '../../../../engines/native/repairData.ts';
+import {
+  type BrokenManifest,
+  DataCheck,
+  listPromised,
+  type Promised,
+} from '../../../../repository/checks/DataCheck.ts';
+import type { KnownDamage, ObjectProblem } from '../../../../repository/checks/KnownDamage.ts';
+import { rewriteSnapshot } from '../../../../repository/checks/rewriteSnapshot.ts';
+import { LogArchive } from '../../../../repository/data/LogArchive.ts';
+import { readObject } from '../../../../repository/Repository.ts';
+import {
+  configPrefix,
+  decodeSigned,
+  documentKey,
+  partKeys,
+  REPOSITORY_KEY,
+  repositoryIdentitySchema,
+  type SnapshotDocument,
+} from '../../../../repository/snapshots/format.ts';
+import { loadConfig } from '../../../../repository/snapshots/identity.ts';
+import { describeRef, refsByLog } from '../../../../repository/snapshots/read.ts';
+import { RestorePoints } from '../../../../repository/snapshots/restorePoints.ts';
+import type { Snapshots } from '../../../../repository/snapshots/Snapshots.ts';
+import type { PointKeeper } from '../points.ts';
+import type { Inspection, Inspector } from './inspection.ts';
+import { PointList } from './PointList.ts';
+
+interface NativeInspectorDeps {
+  readonly cluster: Cluster;
+  readonly snapshots: Snapshots;
+  readonly damage: KnownDamage;
+  readonly writtenBy: string;
+  /** The text of the configuration that the follower has saved. */
+  readonly config: string;
+  /** The newest snapshot of each log that the follower has written or read. */
+  readonly listHeld: () => readonly SnapshotDocument[];
+  /** Absent if the follower creates no restore points. */
+  readonly keeper: Pick<PointKeeper, 'newest' | 'request'> | undefined;
+}
+
+/** Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster. */
+export class NativeInspector implements Inspector {
+  readonly #points: PointList<Promised>;
+  readonly #deps: NativeInspectorDeps;
+  readonly #data: DataCheck;
+  /** Restore points share most of their manifests, so they also share these values in memory. */
+  readonly #promised = new Map<string, Promised>();
+  #configSavedAt = 0;
+
+  constructor(deps: NativeInspectorDeps) {
+    this.#deps = deps;
+    this.#data = new DataCheck(deps.damage.intact, deps.cluster.clusterId);
+    this.#points = new PointList(new RestorePoints(deps.damage.intact), (point) =>
+      point.engine === 'native'
+        ? listPromised(point).map((one) => this.#promised.get(nameOf(one)) ?? one)
+        : [],
+    );
+  }
+
+  cluster(): ClusterId {
+    return this.#deps.cluster.clusterId;
+  }
+
+  async inspect(): Promise<Inspection> {
+    const held = this.#deps.listHeld();
+    const chains = held.map(({ chain }) => chain);
+    const snapshots = await this.#checkSnapshots(held);
+    const basics = await this.#checkIdentityAndConfig();
+    const points = await this.#points.list(this.cluster(), this.#deps.keeper?.newest);
+    await this.#data.list();
+    const whole = chains.flatMap((chain) => this.#data.listWholeSegments(chain));
+    this.#promised.clear();
+    for (const one of [...points.older.needs, ...whole, ...points.newest.needs])
+      this.#promised.set(nameOf(one), one);
+    const broken = await this.#data.findBroken([...this.#promised.values()]);
+    const ofNewest = new Set(points.newest.needs.map(nameOf));
+    // Without restore points, the entries that `backup --data` has stored are the newest backup.
+    if (points.keys.length === 0) for (const one of whole) ofNewest.add(nameOf(one));
+    const newest = broken.filter((one) => ofNewest.has(nameOf(one)));
+    return {
+      newest: [...basics, ...snapshots.problems, ...points.newest.problems, ...listProblems(newest)],
+      older: [...points.older.problems, ...listProblems(broken)],
+      keys: [...snapshots.keys, ...points.keys, ...this.#data.keys],
+      repair: async () => {
+        await this.#repairSnapshots(snapshots.broken);
+        await this.#repairEntries(chains, broken);
+        if (points.newest.problems.length > 0 || (await this.#isBroken(newest))) this.#deps.keeper?.request();
+        if (basics.length > 0) await this.#repairIdentityAndConfig(chains);
+      },
+    };
+  }
+
+  async #checkSnapshots(held: readonly SnapshotDocument[]) {
+    const repository = this.#deps.damage.intact;
+    const clusterId = this.cluster();
+    const byLog = new Map(held.map((snapshot) => [snapshot.logId, snapshot]));
+    const listedKeys = new Set<string>();
+    for await (const [logId, refs] of refsByLog({ repository, clusterId })) {
+      const snapshot = byLog.get(logId);
+      if (snapshot === undefined) continue;
+      const own = refs.filter((ref) => ref.version === 0 || compareMoments(ref, snapshot) === 0);
+      for (const ref of own) listedKeys.add(documentKey(clusterId, ref));
+      // A prune may delete a snapshot once there is a later one. The follower is about to read that one.
+      const isSuperseded = refs.some((ref) => compareMoments(ref, snapshot) > 0);
+      if (isSuperseded && !listedKeys.has(documentKey(clusterId, snapshot))) byLog.delete(logId);
+    }
+    if (held.some(({ parts = [] }) => parts.length > 0))
+      for await (const key of repository.list(`clusters/${clusterId}/chain-parts/`)) listedKeys.add(key);
+    const checked = [...byLog.values()].map((snapshot) => {
+      const keys = [
+        documentKey(clusterId, snapshot),
+        documentKey(clusterId, { ...snapshot, version: 0 }),
+        ...(snapshot.parts ?? []).flatMap((part) => partKeys(clusterId, snapshot, part)),
+      ];
+      const problem = `It belongs to the snapshot of ${describeRef(snapshot)}.`;
+      const missing = keys.filter((key) => !listedKeys.has(key));
+      return { snapshot, keys, problems: missing.map((key) => toMissing(key, problem)) };
+    });
+    return {
+      keys: checked.flatMap(({ keys }) => keys),
+      problems: checked.flatMap(({ problems }) => problems),
+      broken: checked.filter(({ problems }) => problems.length > 0).map(({ snapshot }) => snapshot),
+    };
+  }
+
+  async #checkIdentityAndConfig(): Promise<ObjectProblem[]> {
+    const repository = this.#deps.damage.intact;
+    const clusterId = this.cluster();
+    const problems: ObjectProblem[] = [];
+    const identity = await readObject(repository, REPOSITORY_KEY, (bytes) =>
+      decodeSigned(repositoryIdentitySchema, bytes),
+    );
+    if (identity === undefined) problems.push(toMissing(REPOSITORY_KEY, 'It identifies the repository.'));
+    else if (!identity.ok)
+      problems.push({ key: REPOSITORY_KEY, state: 'damaged', problem: identity.problem });
+    const savedAt = (await loadConfig({ repository, clusterId }))?.savedAt ?? -1;
+    if (savedAt < this.#configSavedAt)
+      problems.push(toMissing(configPrefix(clusterId), 'It held the newest saved configuration.'));
+    this.#configSavedAt = Math.max(this.#configSavedAt, savedAt);
+    return problems;
+  }
+
+  async #repairSnapshots(broken: readonly SnapshotDocument[]): Promise<void> {
+    const { cluster, damage, writtenBy } = this.#deps;
+    const writer = {
+      repository: damage.intact,
+      clusterId: cluster.clusterId,
+      clock: cluster.clock,
+      writtenBy,
+    };
+    for (const snapshot of broken) await rewriteSnapshot(writer, snapshot);
+  }
+
+  async #repairEntries(chains: readonly Chain[], broken: readonly BrokenManifest[]): Promise<void> {
+    const { cluster, damage } = this.#deps;
+    const archive = new LogArchive({ repository: damage.intact, clusterId: cluster.clusterId });
+    const left = await replaceObjects({ cluster, archive }, chains, broken);
+    const withoutManifest = left.filter(({ missing }) => missing === undefined);
+    await backupData({ cluster, archive }, [...new Set(withoutManifest.map(({ logId }) => logId))]);
+    await replaceManifests(archive, chains, withoutManifest);
+  }
+
+  async #isBroken(promised: readonly Promised[]): Promise<boolean> {
+    if (promised.length === 0) return false;
+    await this.#data.list();
+    return (await this.#data.findBroken(promised)).length > 0;
+  }
+
+  /**
+   * The old identity is never written again. A repository that lost it may have lost snapshots and fences too, so a
+   * recovery must not take it for the complete repository that a log requires.
+   */
+  async #repairIdentityAndConfig(chains: readonly Chain[]): Promise<void> {
+    const { snapshots, config } = this.#deps;
+    await snapshots.saveConfig(config);
+    this.#configSavedAt = 0;
+    await ownRepository(snapshots, chains.flatMap(toRequirement));
+  }
+}
+
+function nameOf({ manifest, from, to }: Promised): string {
+  return `${manifest} ${from} ${to}`;
+}
+
+function listProblems(broken: readonly BrokenManifest[]): ObjectProblem[] {
+  return broken.flatMap(({ problems }) => problems);
+}
+
+function toMissing(key: string, problem: string): ObjectProblem {
+  return { key, state: 'missing', problem };
+}

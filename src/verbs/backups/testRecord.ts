@@ -1,0 +1,68 @@
+import type { Cli, Servers } from '../../cli/app.ts';
+import type { ExitCode } from '../../core/errorCatalogue.ts';
+import { DrError, isPortError } from '../../core/errors.ts';
+import { setBackupDeps } from '../../engines/backups.ts';
+import type { AnyConnection } from '../../engines/connection.ts';
+import { theOnlyCluster } from '../../engines/restate/backup.ts';
+import { openPoints } from '../../engines/restorePoints.ts';
+import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
+
+/** What every kind of test restore reports, after it has printed its own result. */
+export interface TestOutcome {
+  readonly exit: ExitCode;
+  /** The reasons why the backup cannot be relied on. A backup that is merely behind has none. */
+  readonly problems: readonly string[];
+  readonly restoredAt?: number;
+}
+
+const MOST_PROBLEMS = 10;
+
+/** Runs the operator's check command on the restored data, and returns the problem if it fails. */
+export async function runCheck(
+  app: Cli & Servers,
+  command: string | undefined,
+  env: Readonly<Record<string, string>>,
+): Promise<string[]> {
+  if (command === undefined) return [];
+  const { ok, status, lastLine } = await app.runShell(command, env);
+  app.signal.throwIfAborted();
+  // The command is not repeated, because it may contain a secret.
+  return ok ? [] : [`The check command ended with ${status}${lastLine === '' ? '.' : `: ${lastLine}`}`];
+}
+
+/** Runs a test, and stores its outcome in the repository. An error counts as a failed test, but an interrupt does not. */
+export async function recordTest(
+  app: Cli,
+  connection: AnyConnection,
+  { hasCheck, everyMs }: { readonly hasCheck: boolean; readonly everyMs: number | undefined },
+  test: () => Promise<TestOutcome>,
+): Promise<ExitCode> {
+  const { clock } = app;
+  const results = openTestRestores(openPoints(connection).repository, await identify(connection));
+  const startedAt = clock.now();
+  const store = async ({ problems, restoredAt }: Omit<TestOutcome, 'exit'>): Promise<void> => {
+    app.signal.throwIfAborted();
+    const result = {
+      ok: problems.length === 0,
+      startedAt,
+      durationMs: Math.max(0, clock.now() - startedAt),
+      hasCheck,
+      problems: problems.slice(0, MOST_PROBLEMS),
+      ...(restoredAt !== undefined && { restoredAt }),
+      ...(everyMs !== undefined && { everyMs }),
+    };
+    await results.add(result, clock.now());
+  };
+  const outcome = await test().catch(async (error: unknown) => {
+    if (error instanceof DrError || isPortError(error)) await store({ problems: [error.message] });
+    throw error;
+  });
+  await store(outcome);
+  return outcome.exit;
+}
+
+/** Finds the cluster whose `assess` shows the result. */
+async function identify(connection: AnyConnection): Promise<CheckedCluster> {
+  if (connection.engine !== 'restate') return connection.cluster.clusterId;
+  return connection.config.cluster.fingerprint ?? (await theOnlyCluster(setBackupDeps(connection).backups));
+}
