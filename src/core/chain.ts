@@ -5,6 +5,7 @@ import type { Frozen } from './codec/common.ts';
 import type { chainIdentitySchema, chainSchema } from './codec/shapes.ts';
 import { compareMoments, sameGeneration } from './generation.ts';
 import type { LogletId, Position, StoreId } from './ids.ts';
+import { LIMITS } from './limits.ts';
 
 /** The value of one log's register in the MetaStore. */
 export type Chain = Frozen<z.infer<typeof chainSchema>>;
@@ -86,19 +87,30 @@ export function extendChain(
   };
 }
 
-/**
- * Raises the trim point and drops the segments that lie entirely below it. The last segment is never dropped. An empty
- * segment at the trim point is kept, because its stores are witnesses of its successor.
- */
+/** Raises the trim point and drops the segments that are no longer needed. */
 export function trimChain(chain: Chain, trimPoint: Position): Chain {
-  return {
-    ...chain,
-    version: chain.version + 1,
-    trimPoint,
-    segments: chain.segments.filter(
-      ({ start, end }) => end === undefined || end > trimPoint || start >= trimPoint,
-    ),
-  };
+  const segments = segmentsAfterTrim(chain.segments, trimPoint);
+  return { ...chain, version: chain.version + 1, trimPoint, segments };
+}
+
+/**
+ * Drops the segments that lie entirely below the trim point. The last segment is never dropped. An empty segment at the
+ * trim point is kept, because its stores are witnesses of its successor.
+ *
+ * A segment with separate stripes stays while the lineage of the last loglet names it. Releases up to 3c403f12 cannot
+ * parse that lineage, and first meet it in the replies to their seal. They cannot parse the segment either, so keeping it
+ * makes them fail before they seal a log that they could not continue.
+ */
+export function segmentsAfterTrim(segments: readonly Segment[], trimPoint: Position): Segment[] {
+  const lineageStart = segments.length - 1 - LIMITS.lineageLength;
+  const first = segments.findIndex(
+    ({ start, end, nodeset }, at) =>
+      end === undefined ||
+      end > trimPoint ||
+      start >= trimPoint ||
+      (at >= lineageStart && nodeset[0]?.stripe !== undefined),
+  );
+  return first < 0 ? [] : segments.slice(first);
 }
 
 /** Lists the reasons why a chain is malformed. The list is empty for a well-formed chain. */

@@ -1,4 +1,4 @@
-import { type Chain, chainProblems, type Segment } from '../chain.ts';
+import { type Chain, chainProblems, type Segment, segmentsAfterTrim } from '../chain.ts';
 import { knownKind, type LogletKind, toSegment } from '../descriptor.ts';
 import type { ChainEvidence, Observation, ObservedServer, RejectedEvidence } from '../evidence.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../generation.ts';
@@ -213,7 +213,7 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
   const terms = tip && (successorTerms(tip, chains) ?? fallbackTerms(tip));
   if (tip === undefined || terms === undefined) return undefined;
   if (end.last.state === 'unsealable' && !consent.acceptLoss.has(logId)) return undefined;
-  const segments = path
+  const all = path
     // With a leading spread, Node 20 would give each segment its own hidden class, which triples its size.
     .map((info, index) =>
       Object.assign(
@@ -221,8 +221,8 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
         laterCopiesIn(info, { trimPoint, end: path[index + 1]?.start }, observation),
         inheritDuty(path[index - 1], chains),
       ),
-    )
-    .filter((segment) => segment.end === undefined || segment.end > trimPoint || segment.start >= trimPoint);
+    );
+  const segments = segmentsAfterTrim(all, trimPoint);
   const last = segments.at(-1);
   if (last === undefined) return undefined;
   const chain = {

@@ -221,6 +221,8 @@ function segmentsUpTo(
   for (const segment of [...(below?.segments ?? []), ...above.segments])
     if (segment.index <= last) known.set(segment.index, segment);
   const ascending = [...known.values()].sort((a, b) => a.index - b.index);
+  // A trim may keep segments below its trim point. A chain with the same trim point shows which ones.
+  const kept = [above, below].find((chain) => chain?.trimPoint === trimPoint)?.segments[0]?.index ?? last;
   return ascending
     .map((segment, index): Segment => {
       const { end: _, loss: __, ...open } = segment;
@@ -228,7 +230,7 @@ function segmentsUpTo(
       if (segment.index === last) return open;
       return next === undefined ? segment : { ...segment, end: next.start };
     })
-    .filter(({ start, end }) => end === undefined || end > trimPoint || start >= trimPoint);
+    .filter(({ index, start, end = start }) => index >= kept || end > trimPoint || start >= trimPoint);
 }
 
 function belongsTo(descriptor: Descriptor, chain: Chain, version: number): boolean {

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { type Chain, lastSegment } from '../../../src/core/chain.ts';
 import { packSegments, unpackSegments } from '../../../src/core/codec/packedSegments.ts';
 import { type ServerId, serverId } from '../../../src/core/ids.ts';
+import { LIMITS } from '../../../src/core/limits.ts';
 import { judgeLoglet } from '../../../src/core/placement/tolerance.ts';
 import { backupData } from '../../../src/engines/native/backupData.ts';
 import { findHeld, heldLines } from '../../../src/engines/native/heldEntries.ts';
@@ -38,6 +39,27 @@ async function stripedLog(layout: typeof SHARED | typeof SEPARATE) {
   const codes = async () => (await assess(ops)).findings.filter(({ logId }) => logId).map(({ code }) => code);
   return { cluster, log, segment, sequencers, ops, archive, chain, codes };
 }
+
+test('a trim and a rebuild keep separate stripes in the chain while the last lineage names them', async () => {
+  const { cluster, log, ops, chain, codes } = await stripedLog(SEPARATE);
+  const indexes = ({ segments }: Chain) => segments.map(({ index }) => index);
+  await log.reconfigure({ kind: 'native' });
+  await log.append(payloads('a', 'b', 'c', 'd'));
+  await log.trim(8n);
+  expect(indexes(await chain())).toEqual([1, 2]);
+  expect(await codes()).toEqual([]);
+  expect((await verify(ops)).problems).toEqual([]);
+  expect((await planned(ops)).logs).toMatchObject([
+    { verdict: 'proven', chain: { segments: { length: 2 } } },
+  ]);
+  for (let count = 1; count < LIMITS.lineageLength; count += 1) await log.reconfigure();
+  await log.trim(9n);
+  expect(indexes(await chain())[0]).toBe(1);
+  await log.reconfigure();
+  await log.trim(10n);
+  expect(indexes(await chain())[0]).toBe(2);
+  expect(await texts(cluster.client())).toEqual(['d']);
+});
 
 describe.each([
   ['shared servers', SHARED],
