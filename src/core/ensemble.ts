@@ -1,7 +1,9 @@
 import type { Chain, Segment } from './chain.ts';
 import type { Descriptor } from './descriptor.ts';
 import { canHostSuccessor, ensembleOf, type Location, type SuccessorRule } from './durability.ts';
+import { PortError } from './errors.ts';
 import type { ServerId } from './ids.ts';
+import { listed } from './logNames.ts';
 
 /** The location of every ensemble. An ensemble spreads its own members over zones, so it belongs to none. */
 export const ENSEMBLE_LOCATION: Location = 'zookeeper';
@@ -10,6 +12,33 @@ export const ENSEMBLE_LOCATION: Location = 'zookeeper';
 export interface EnsembleMember {
   readonly address: string;
   readonly problem?: string;
+  /** `leader`, `follower`, `observer` or `standalone`. Absent if the server does not serve, or does not disclose it. */
+  readonly mode?: string;
+}
+
+/**
+ * Explains why the members do not form one ensemble, or returns `undefined` if nothing shows that. A standalone server is
+ * reported even while the others are down, because they will not have its writes when they return.
+ */
+export function describeSplit(members: readonly EnsembleMember[]): string | undefined {
+  const inMode = (wanted: string) => members.flatMap(({ address, mode }) => (mode === wanted ? address : []));
+  const [standalone, leaders] = [inMode('standalone'), inMode('leader')];
+  if (members.length > 1 && standalone.length > 0)
+    return `${listed(standalone)} ${standalone.length === 1 ? 'runs' : 'run'} standalone, without the other members`;
+  return leaders.length > 1 ? `${listed(leaders)} each lead an ensemble of their own` : undefined;
+}
+
+/** A call was not sent, because the members of the ensemble do not share their data. */
+export class EnsembleSplit extends PortError {
+  constructor(reason: string, members: readonly EnsembleMember[]) {
+    super('unavailable', {
+      subject: 'zookeeper',
+      message: `the ensemble is split: ${reason}`,
+      // A deposed leader keeps its role for a few seconds, so two leaders may resolve themselves.
+      isTransient: members.every(({ mode }) => mode !== 'standalone'),
+      hint: 'Run `vlog-dr assess`, which says how to rejoin the members.',
+    });
+  }
 }
 
 /** How many more members may fail before the ensemble has no quorum. It is negative if the quorum is already lost. */

@@ -13,6 +13,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     "The MetaStore's endpoints belong to different clusters.",
     'Do not rebuild the MetaStore, and do not restart clients.',
   ],
+  ENSEMBLE_SPLIT: [
+    'The members of the ZooKeeper ensemble do not share their data.',
+    'Do not accept a loss, and do not delete the data of any member.',
+  ],
   CLUSTER_LOST: [
     'The MetaStore and the disks of all servers are empty. The repository holds a restore point.',
     'Do not create the logs again, and do not discard any old disk.',

@@ -60,6 +60,7 @@ const CODES = {
   // Listed before all findings about missing parts of its logs, because finishing the restore supplies those parts.
   RESTORE_UNFINISHED: { severity: 'critical' },
   METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
+  ENSEMBLE_SPLIT: { severity: 'critical' },
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
   METASTORE_ACCESS_FAILED: { severity: 'critical', next: nextCommand('doctor') },
   FORK: {

@@ -1,8 +1,7 @@
 import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../core/ensemble.ts';
 import type { LogServer } from '../../log/LogServer.ts';
-import { formatServer } from '../../log/zookeeper/address.ts';
-import { readServerStatus } from '../../log/zookeeper/serverStatus.ts';
 import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
+import { toMember } from '../../log/zookeeper/splitGuard.ts';
 import { ZooKeeperStore } from '../../log/zookeeper/store/ZooKeeperStore.ts';
 import type { Clock, Random } from '../../system/ports.ts';
 import type { Config, EnsembleConfig } from '../config/config.ts';
@@ -21,7 +20,7 @@ export function openEnsemble(
     username === undefined || passwordFile === undefined
       ? undefined
       : { username, password: readCredential(passwordFile, 'password file') };
-  const session = new ZooKeeperSession({ url, timeoutMs, auth, tls: certificates });
+  const session = new ZooKeeperSession({ url, timeoutMs, auth, tls: certificates, refusesSplit: true });
   const store = new ZooKeeperStore({
     session,
     serverId,
@@ -32,15 +31,9 @@ export function openEnsemble(
     random,
     timeoutMs,
   });
-  const { servers, usesTls } = session.address;
   const members = (): Promise<EnsembleMember[]> =>
     Promise.all(
-      servers.map(async (server) => {
-        const status = await readServerStatus(server, { timeoutMs, tls: usesTls ? certificates : undefined });
-        const address = formatServer(server);
-        if (status.state === 'unreachable') return { address, problem: status.reason };
-        return status.state === 'noQuorum' ? { address, problem: 'not in the quorum' } : { address };
-      }),
+      session.address.servers.map(async (server) => toMember(server, await session.readStatus(server))),
     );
   return { ensemble: { serverId, url: session.url, members }, store };
 }

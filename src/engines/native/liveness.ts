@@ -1,3 +1,4 @@
+import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
@@ -47,8 +48,8 @@ async function findSightings(
 }
 
 /**
- * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server reaches it, or its address
- * rejects our credentials. A server that runs on a new disk is no obstacle, because the old store is gone.
+ * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server reaches it, its address
+ * rejects our credentials, or it is a split ensemble. A server that runs on a new disk is no obstacle, because the old store is gone.
  */
 export async function assertNotAlive(
   cluster: Pick<Cluster, 'logServers' | 'clusterId'>,
@@ -67,6 +68,8 @@ export async function assertNotAlive(
     const reply = replies.find((one) => one.serverId === serverId);
     if (reply?.kind === 'nothing' && isPortError(reply.error, 'denied'))
       return { serverId, proof: `${serverId} is running, but access to it failed (${reply.error.message}).` };
+    if (reply?.kind === 'nothing' && reply.error instanceof EnsembleSplit)
+      return { serverId, proof: `${serverId} is running, but ${reply.error.detail}.` };
     const sighting = sightings.get(serverId);
     if (sighting === undefined || !stores.some(({ storeId }) => storeId === sighting.storeId)) return [];
     return {

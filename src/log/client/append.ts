@@ -1,4 +1,5 @@
 import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
+import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import type { AppendOutcome, Refusal } from '../LogServer.ts';
@@ -68,6 +69,9 @@ async function untilTaken(
     const segment = await activeSegment(ctx, options);
     const tried = await tryOnce(ctx, segment, payloads);
     if (tried.tried !== 'refused' || ctx.clock.now() >= options.deadline) return { segment, tried };
+    // Only an operator can resolve a split, so waiting helps only if the log has moved off the ensemble.
+    const isSplit = tried.cause instanceof EnsembleSplit && !tried.cause.isTransient;
+    if (isSplit && isLast(await ctx.view.refreshed(), segment.logletId)) return { segment, tried };
     const cause = await unblock(ctx, segment, tried.refusal, { ...options, tries, suspicion });
     if (cause !== undefined) return { segment, tried: { ...tried, cause } };
   }
@@ -191,6 +195,7 @@ function none(ctx: LogContext, tried: Exclude<Tried, { tried: 'acknowledged' }>,
   const error = new DrError('E_APPEND_FAILED', {
     message: `${count === 1 ? '1 entry is' : `${count} entries are`} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
     ...(cause instanceof DrError && { hint: cause.hint }),
+    ...(cause instanceof EnsembleSplit && cause.hint !== undefined && { hint: cause.hint }),
     context: { count },
     cause,
   });

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { ACL, type Client, createClient, type Stat } from 'node-zookeeper-client';
+import { ACL, type Client, createClient, Id, Permission, type Stat } from 'node-zookeeper-client';
 import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import type { DigestAuth } from './credentials.ts';
@@ -44,6 +44,7 @@ const CONNECTING = 1;
 const SESSION_TIMEOUT_MS = 20_000;
 const CLOSE_MS = 250;
 const ACLS = ACL as unknown as Readonly<Record<'OPEN_ACL_UNSAFE' | 'CREATOR_ALL_ACL', ACL[]>>;
+const ANYONE_MAY_ADD = new ACL(Permission.READ | Permission.CREATE, new Id('world', 'anyone'));
 
 /**
  * One session on one socket to one server. It never reconnects.
@@ -143,7 +144,8 @@ export class Connection {
     for (const operation of operations) {
       const { path } = operation;
       if (operation.type === 'create') {
-        transaction.create(path, toBuffer(operation.data), this.#acl);
+        const acl = operation.isShared ? [...this.#acl, ANYONE_MAY_ADD] : this.#acl;
+        transaction.create(path, toBuffer(operation.data), acl);
         continue;
       }
       if (operation.type === 'set') transaction.setData(path, toBuffer(operation.data));

@@ -18,7 +18,13 @@ export interface ZnodeStat {
 
 /** One operation of a transaction. Without a `version`, it accepts any version of an existing znode. */
 export type Operation =
-  | { readonly type: 'create'; readonly path: string; readonly data?: Uint8Array | undefined }
+  | {
+      readonly type: 'create';
+      readonly path: string;
+      readonly data?: Uint8Array | undefined;
+      /** If true, every user may list the znode and create children, in addition to the creator's full access. */
+      readonly isShared?: boolean;
+    }
   | {
       readonly type: 'set';
       readonly path: string;

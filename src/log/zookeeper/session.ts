@@ -1,4 +1,4 @@
-import { PortError } from '../../core/errors.ts';
+import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import { isLoopback } from '../../system/network.ts';
 import {
   formatServer,
@@ -7,8 +7,9 @@ import {
   type ZooKeeperAddress,
   type ZooKeeperServer,
 } from './address.ts';
-import type { Connection, ConnectionLost, ConnectionOptions, Reply } from './connection.ts';
+import type { Connection, ConnectionOptions, Reply } from './connection.ts';
 import { type DigestAuth, readDigestAuth } from './credentials.ts';
+import { closedError, connectError, isLoss, replyError } from './failures.ts';
 import {
   MAX_REQUEST_BYTES,
   type Operation,
@@ -20,6 +21,8 @@ import {
 } from './operations.ts';
 import { readServerStatus, type ServerStatus } from './serverStatus.ts';
 import type { ZooKeeperTls } from './socket.ts';
+import { SplitGuard } from './splitGuard.ts';
+import { waitAtMost } from './waitAtMost.ts';
 
 export interface SessionOptions {
   /** For example `zk://host1:2181,host2:2181/path`. */
@@ -32,6 +35,8 @@ export interface SessionOptions {
   readonly tls?: ZooKeeperTls | undefined;
   /** The servers' `jute.maxbuffer`, if it is not the default. */
   readonly maxBufferBytes?: number | undefined;
+  /** If true, every call throws `EnsembleSplit` while the servers of the URL do not form one ensemble. */
+  readonly refusesSplit?: boolean;
 }
 
 const REJECTIONS: Readonly<Record<string, Rejection>> = {
@@ -40,9 +45,6 @@ const REJECTIONS: Readonly<Record<string, Rejection>> = {
   BAD_VERSION: 'badVersion',
   NOT_EMPTY: 'notEmpty',
 };
-const DENIALS = ['NO_AUTH', 'AUTH_FAILED', 'INVALID_ACL', 'BAD_ARGUMENTS', 'NO_CHILDREN_FOR_EPHEMERALS'];
-const CREDENTIALS_HINT =
-  'Set VLOG_DR_ZOOKEEPER_AUTH to the user:password that created the znodes, or correct their ACLs.';
 /** A server that has not granted a session after this time may be frozen, so the next one is tried as well. */
 const NEXT_SERVER_MS = 300;
 /** A transaction that changes nothing. See `sync`. */
@@ -66,6 +68,7 @@ export class ZooKeeperSession {
   readonly maxRequestBytes: number;
   readonly #timeoutMs: number;
   readonly #options: ConnectionOptions;
+  readonly #splitGuard: SplitGuard | undefined;
   readonly #candidates = new Set<Connection>();
   #connection: Connection | undefined;
   #connecting: Promise<Connection> | undefined;
@@ -74,7 +77,8 @@ export class ZooKeeperSession {
   #nextSync: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor({ url, timeoutMs, auth = readDigestAuth(process.env), tls, maxBufferBytes }: SessionOptions) {
+  constructor(options: SessionOptions) {
+    const { url, timeoutMs, auth = readDigestAuth(process.env), tls, maxBufferBytes } = options;
     this.address = parseZooKeeperUrl(url);
     this.url = formatZooKeeperUrl(this.address);
     this.maxRequestBytes =
@@ -82,6 +86,8 @@ export class ZooKeeperSession {
     this.#timeoutMs = timeoutMs;
     this.#options = { auth, tls: this.address.usesTls ? (tls ?? {}) : undefined };
     this.#nextServer = Math.floor(Math.random() * this.address.servers.length);
+    if (options.refusesSplit)
+      this.#splitGuard = new SplitGuard(this.address.servers, (one) => this.readStatus(one));
   }
 
   /** Returns `undefined` if the znode does not exist. */
@@ -149,16 +155,12 @@ export class ZooKeeperSession {
     return this.#write(operations.map((one) => ({ ...one, path: this.#absolute(one.path) })));
   }
 
-  /** Creates a znode and its missing ancestors, including the path of the URL, without data. It is idempotent. */
-  async ensurePath(path: string): Promise<void> {
-    let current = '';
-    for (const name of this.#absolute(path).split('/').filter(Boolean)) {
-      current += `/${name}`;
-      const ancestor = current;
-      // The user may lack the permission to create an ancestor that already exists.
-      if ((await this.#read('stat', (connection) => connection.stat(ancestor))) === undefined)
-        await this.#write([{ type: 'create', path: ancestor }]);
-    }
+  /**
+   * Creates a znode and its missing ancestors, including the path of the URL, without data. It is idempotent. Other
+   * clusters may need the ancestors above the path of the URL, so every user may add children to those.
+   */
+  ensurePath(path: string): Promise<void> {
+    return this.#ensure(this.#absolute(path));
   }
 
   /** Asks one server for its state, outside the session. */
@@ -170,6 +172,31 @@ export class ZooKeeperSession {
     this.#isClosed = true;
     for (const candidate of this.#candidates) candidate.destroy('the client was closed');
     await this.#connection?.close();
+  }
+
+  /** Works upwards, so that it needs no permission on the ancestors above the first one that exists. */
+  async #ensure(path: string): Promise<void> {
+    if (path === '' || (await this.#exists(path))) return;
+    const parent = path.slice(0, path.lastIndexOf('/'));
+    await this.#ensure(parent);
+    const isShared = path.length < this.address.root.length;
+    const created = await attempt(() => this.#write([{ type: 'create', path, isShared }]), 'denied');
+    // Another client may have created the znode in the meantime, and ZooKeeper checks the permission first.
+    if (!isPortError(created) || (await this.#exists(path))) return;
+    throw new PortError('denied', {
+      subject: 'zookeeper create',
+      message: `${path} cannot be created (${created.detail})`,
+      hint: `Check the credentials, or let this user create children of ${parent || '/'}. If another cluster created that znode, its user can run \`setAcl ${parent || '/'} auth::cdrwa,world:anyone:cr\` in zkCli.sh.`,
+      cause: created,
+    });
+  }
+
+  /** Since ZooKeeper 3.8.4 and 3.9.2, `exists` is denied for a znode that exists but that the user may not read. */
+  async #exists(path: string): Promise<boolean> {
+    const reply = await this.#call('stat', false, (connection) => connection.stat(path));
+    if ('value' in reply) return reply.value !== undefined;
+    if (reply.error === 'NO_AUTH') return true;
+    throw replyError('stat', reply.error, false);
   }
 
   #absolute(path: string): string {
@@ -207,6 +234,7 @@ export class ZooKeeperSession {
   async #call<T>(name: string, isWrite: boolean, send: (connection: Connection) => Promise<T>): Promise<T> {
     const connection = this.#connection?.isOpen ? this.#connection : await this.#connect();
     const subject = `zookeeper ${name}`;
+    await this.#splitGuard?.assertWhole(connection);
     if (this.#isClosed) throw closedError();
     if (!connection.isOpen)
       throw new PortError('unavailable', { subject, message: 'the connection was lost' });
@@ -255,11 +283,11 @@ export class ZooKeeperSession {
       const candidate = new Connection(server, this.#options);
       this.#candidates.add(candidate);
       // The barrier keeps `sync` valid if the connection is replaced between it and the read that follows.
-      const attempt = candidate.ready
+      const granted = candidate.ready
         .then(() => this.#commitBarrier(candidate))
         .then(() => (chosen ??= candidate));
-      attempts.push(attempt);
-      const settled = attempt.catch((cause: unknown) =>
+      attempts.push(granted);
+      const settled = granted.catch((cause: unknown) =>
         failures.push({ server: formatServer(server), cause }),
       );
       await waitAtMost(Promise.race([settled, Promise.any(attempts).catch(() => undefined)]), staggerMs);
@@ -288,40 +316,4 @@ export class ZooKeeperSession {
       hint: "Use a zks:// URL with the servers' secureClientPort.",
     });
   }
-}
-
-function isLoss(error: unknown): error is ConnectionLost {
-  return error instanceof Error && 'isDenied' in error;
-}
-
-function closedError(): PortError {
-  return new PortError('unavailable', {
-    subject: 'zookeeper',
-    message: 'the client was closed',
-    isTransient: false,
-  });
-}
-
-function connectError(failures: readonly { server: string; cause: unknown }[]): PortError {
-  const reasons = failures.map(
-    ({ server, cause }) => `${server}: ${cause instanceof Error ? cause.message : cause}`,
-  );
-  const isDenied = failures.every(({ cause }) => isLoss(cause) && cause.isDenied);
-  return new PortError(isDenied ? 'denied' : 'unavailable', {
-    subject: 'zookeeper connect',
-    message: `no server granted a session (${reasons.sort().join('; ')})`,
-  });
-}
-
-function replyError(name: string, code: string, isWrite: boolean): PortError {
-  const details = { subject: `zookeeper ${name}`, message: `the server replied ${code}` };
-  if (code === 'NO_AUTH') return new PortError('denied', { ...details, hint: CREDENTIALS_HINT });
-  if (DENIALS.includes(code)) return new PortError('denied', details);
-  return new PortError(isWrite ? 'outcomeUnknown' : 'unavailable', details);
-}
-
-async function waitAtMost(promise: Promise<unknown>, ms: number): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  await Promise.race([promise, new Promise((resolve) => (timer = setTimeout(resolve, ms)))]);
-  clearTimeout(timer);
 }

@@ -85,6 +85,7 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   METASTORE_UNREACHABLE: 'risk',
   METASTORE_ACCESS_FAILED: 'risk',
   METASTORE_SPLIT: 'risk',
+  ENSEMBLE_SPLIT: 'risk',
   REGISTER_UNREADABLE: 'risk',
   REGISTERS_DIFFER: 'risk',
   DESCRIPTORS_DIFFER: 'risk',

@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { EnsembleSplit } from '../../../src/core/ensemble.ts';
 import { MAX_REQUEST_BYTES, operationBytes } from '../../../src/log/zookeeper/operations.ts';
+import { freePorts } from '../../../src/system/network.ts';
 import { describeWith } from '../../support/programs.ts';
 import { ZooKeeper } from '../../support/zookeeper.ts';
 
@@ -72,6 +74,43 @@ describeWith('zookeeper', 'a ZooKeeper session', () => {
     const other = zookeeper.session({ url, auth: { username: 'dr', password: 'wrong' } });
     await expect(other.get('/a')).rejects.toMatchObject({ failure: 'denied' });
     await expect(other.set('/a', bytes('two'))).rejects.toMatchObject({ failure: 'denied' });
+  });
+
+  test('two users can keep their paths under one parent, and cannot access each other', async () => {
+    const as = (username: string, root: string) => ({
+      url: zookeeper.url(root),
+      auth: { username, password: 'secret' },
+    });
+    await open(as('first', '/shared/clusters/first'));
+    await open(as('second', '/shared/clusters/second'));
+    const parent = zookeeper.session(as('second', '/shared/clusters'));
+    await expect(parent.get('/first')).rejects.toMatchObject({ failure: 'denied' });
+    await expect(parent.create('/first/a')).rejects.toMatchObject({ failure: 'denied' });
+    await expect(parent.delete('/first')).rejects.toMatchObject({ failure: 'denied' });
+  });
+
+  test('needs no permission on the ancestors of an existing path, and names a parent that it cannot use', async () => {
+    const owner = await open({ url: zookeeper.url('/locked'), auth: { username: 'dr', password: 'secret' } });
+    await owner.multi([{ type: 'create', path: '/open', isShared: true }]);
+    const auth = { username: 'other', password: 'secret' };
+    const other = await open({ url: zookeeper.url('/locked/open/other'), auth });
+    await other.ensurePath('/a/b');
+    expect(await other.children('/a')).toEqual(['b']);
+    await expect(open({ url: zookeeper.url('/locked/other'), auth })).rejects.toMatchObject({
+      failure: 'denied',
+      hint: expect.stringContaining('setAcl /locked '),
+    });
+  });
+
+  test('refuses a standalone server that is listed with other members, even while those are down', async () => {
+    const [closed] = await freePorts(1);
+    const url = zookeeper.url('/').replace('zk://', `zk://127.0.0.1:${closed},`);
+    await expect(zookeeper.session({ url, refusesSplit: true }).create('/split')).rejects.toBeInstanceOf(
+      EnsembleSplit,
+    );
+    expect(
+      await zookeeper.session({ url: zookeeper.url('/'), refusesSplit: true }).stat('/split'),
+    ).toBeUndefined();
   });
 
   test('an unanswered write has an unknown outcome, and a write without a connection has no effect', async () => {

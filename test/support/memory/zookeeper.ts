@@ -13,6 +13,8 @@ const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
 export class MemoryZooKeeper implements Session {
   /** While this is set, every call fails as if the ensemble had no quorum. */
   isDown = false;
+  /** While this is set, every call throws it. */
+  failure: PortError | undefined;
   #znodes = new Map<string, Znode>();
 
   wipe(): void {
@@ -46,6 +48,7 @@ export class MemoryZooKeeper implements Session {
   }
 
   async sync(): Promise<void> {
+    if (this.failure) throw this.failure;
     if (this.isDown)
       throw new PortError('unavailable', { subject: 'zookeeper', message: 'there is no quorum' });
   }

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
+import { EnsembleSplit } from '../../../src/core/ensemble.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { pauseLogs } from '../../../src/verbs/restore-point/native/create.ts';
@@ -9,6 +10,7 @@ import { observeRetire } from '../../../src/verbs/retire/observe.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { LOG, payloads, texts } from '../../support/cluster.ts';
 import { type EnsembleWorld, startWithEnsemble, ZK } from '../../support/ensemble.ts';
+import { runCommand } from '../../support/followAdvice.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, planned as planRebuild } from '../../support/recovery.ts';
 import { newJournal, planned as planRepair, repair, replaceDisk } from '../../support/repairs.ts';
@@ -44,6 +46,20 @@ describe('assess', () => {
     expect(await codes(ops)).toEqual(['ENSEMBLE_DEGRADED']);
     members.length = 1;
     expect(await codes(ops)).toEqual(['LOGLET_ONE_LOSS_FROM_UNSEALABLE']);
+  });
+
+  test('reports a split as critical, stops appends at once, and accepts no loss while it lasts', async () => {
+    const { ops, members, zookeeper, client, cluster } = await logOn('zookeeper');
+    members[0] = { address: 'a:2181', mode: 'standalone' };
+    zookeeper.failure = new EnsembleSplit('a:2181 runs standalone', members);
+    const { findings, next } = await assess(ops);
+    expect(findings[0]).toMatchObject({ code: 'ENSEMBLE_SPLIT', severity: 'critical' });
+    expect(findings.map(({ code }) => code)).not.toContain('SERVER_UNREACHABLE');
+    expect(next).toBe(null);
+    const before = cluster.clock.now();
+    await expect(client().append(payloads('lost'))).rejects.toThrow('the ensemble is split');
+    expect(cluster.clock.now()).toBe(before);
+    await expect(runCommand(ops, nextCommand('seal'))).rejects.toMatchObject({ code: 'E_SERVER_ALIVE' });
   });
 
   test('advises starting an unreachable ensemble, and proposes no recovery', async () => {

@@ -1,5 +1,5 @@
 import { nextCommand } from '../../commandLine.ts';
-import { describeDegraded } from '../../ensemble.ts';
+import { describeDegraded, describeSplit } from '../../ensemble.ts';
 import { isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import { describeGeneration, type Generation } from '../../generation.ts';
 import type { ServerId } from '../../ids.ts';
@@ -55,6 +55,9 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
 const serverUnreachable: Check = (state) =>
   [...state.servers.values()]
     .filter(({ server, state }) => state === 'unreachable' && !isRunningUnseen(server))
+    .filter(
+      ({ server }) => server.kind === undefined || describeSplit(state.ensembleMembers ?? []) === undefined,
+    )
     .map(({ server }) => ({
       code: 'SERVER_UNREACHABLE',
       serverIds: [server.serverId],
@@ -66,6 +69,16 @@ const ENSEMBLE_ADVICE = ' Start a majority of its members with their existing da
 function nameOf({ serverId, kind }: ObservedServer): string {
   return kind === 'zookeeper' ? `The ZooKeeper ensemble ${serverId}` : serverId;
 }
+
+/** Each side of a split would assign the same positions, so clients use neither. */
+const ensembleSplit: Check = ({ servers, ensembleMembers = [] }) => {
+  const split = describeSplit(ensembleMembers);
+  return [...servers.values()].flatMap(({ server }) => {
+    if (split === undefined || server.kind !== 'zookeeper' || !server.configured) return [];
+    const message = `${nameOf(server)} is split: ${split}. Each side would assign the same positions, so vlog-dr uses neither, and logs on the ensemble take no appends. Stop the servers that were started without the majority, and move their data directories aside. Start the majority with its data, and then the others with the ensemble's configuration. Entries that a client of an earlier release wrote to the stopped side are only in the directories that you moved.`;
+    return [{ code: 'ENSEMBLE_SPLIT' as const, serverIds: [server.serverId], message }];
+  });
+};
 
 /** An ensemble replicates its data by itself, so only its members show how close it is to failing. */
 const ensembleDegraded: Check = ({ servers, ensembleMembers = [] }) => {
@@ -191,6 +204,7 @@ export const serverChecks: readonly Check[] = [
   serverStale,
   serverUnadmitted,
   serverUnreachable,
+  ensembleSplit,
   ensembleDegraded,
   recordsDamaged,
   diskFilling,
