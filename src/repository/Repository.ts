@@ -1,6 +1,7 @@
 import type { Decoded } from '../core/codec/chain.ts';
 import { isPortError } from '../core/errors.ts';
 import { capital } from '../core/logNames.ts';
+import { TaskPool } from '../system/concurrency.ts';
 
 /**
  * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative paths of
@@ -15,6 +16,9 @@ export interface Repository {
    * could have forged anything that is read.
    */
   readonly signed?: { readonly passedOver: readonly PassedOver[] };
+
+  /** Present if the repository locks its objects against deletion (`repository.retention`). */
+  readonly locks?: Locks | undefined;
 
   /**
    * Writes the object if and only if the key does not exist, and resolves once it is durable. It is idempotent for the
@@ -69,6 +73,21 @@ export interface Repository {
   close(): Promise<void>;
 }
 
+/** An object is locked for the retention period when it is written. A later backup that reuses it must extend that lock. */
+export interface Locks {
+  /**
+   * Locks these objects for at least the retention period plus `LOCK_LEAD_MS` from now. It never shortens a lock, and
+   * skips objects that do not exist.
+   */
+  extend(keys: readonly string[]): Promise<void>;
+
+  /** Whether `delete` would be refused. */
+  isLocked(key: string): Promise<boolean>;
+}
+
+/** A backup that is written within this time after `Locks.extend` does not outlast the locks of the extended objects. */
+export const LOCK_LEAD_MS: number = 2 * 3_600_000;
+
 /** A part of a large object, which is read only when it is sent. `digest` is its SHA-256. */
 export interface ObjectPart {
   readonly digest: string;
@@ -105,6 +124,19 @@ export async function readObject<T>(
     if (!isPortError(error, 'corrupt')) throw error;
     return { ok: false, problem: `${capital(error.detail)}.` };
   }
+}
+
+const PARALLEL_LOCK_READS = 16;
+
+/** Leaves out the objects that Object Lock still protects. A later prune deletes them. */
+export async function filterUnlocked<T>(
+  { locks }: Pick<Repository, 'locks'>,
+  items: readonly T[],
+  toKey: (item: T) => string,
+): Promise<T[]> {
+  if (locks === undefined) return [...items];
+  const isLocked = await TaskPool.each(items, PARALLEL_LOCK_READS, (item) => locks.isLocked(toKey(item)));
+  return items.filter((_, index) => !isLocked[index]);
 }
 
 /** Parses the keys below a prefix, and skips those that `parse` does not recognize. */

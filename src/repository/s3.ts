@@ -10,15 +10,17 @@ import {
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../core/canonical.ts';
 import { isPortError, messageOf, PortError } from '../core/errors.ts';
+import { mapAhead } from '../system/concurrency.ts';
 import { type BucketAddress, parseBucketAddress } from './bucketAddress.ts';
 import {
   assertRepositoryKey,
+  type Locks,
   type ObjectPart,
   probeRepository,
   type Repository,
   type RepositoryGuarantees,
 } from './Repository.ts';
-import { createS3Client, type S3ClientOptions } from './s3Client.ts';
+import { createS3Client, type S3ClientOptions, serverTime } from './s3Client.ts';
 import {
   DAY_MS,
   encryptionHeaders,
@@ -29,10 +31,12 @@ import {
   statusOf,
   translate,
 } from './s3Failures.ts';
+import { S3Locks } from './s3Locks.ts';
 import { getS3Range, putS3Parts } from './s3Parts.ts';
 import {
   type History,
   isVersioned,
+  PARALLEL_HEADS,
   REPLACEABLE,
   S3Versions,
   selectVersion,
@@ -54,6 +58,7 @@ const PROBE_LOCK_MS = 20 * 60_000;
  */
 class S3Repository implements Repository {
   readonly url: string;
+  readonly locks: Locks | undefined;
   readonly #client: S3Client;
   readonly #location: BucketAddress;
   readonly #protection: Protection;
@@ -66,6 +71,8 @@ class S3Repository implements Repository {
     this.#location = location;
     this.#versions = new S3Versions(client, location.bucket, (protection.retention?.days ?? 0) * DAY_MS);
     this.url = location.url;
+    const { retention } = protection;
+    this.locks = retention && new S3Locks({ ...location, client, versions: this.#versions, retention });
   }
 
   /** If the response is lost, reads the object to find out whether this call wrote it. */
@@ -111,12 +118,12 @@ class S3Repository implements Repository {
   async *list(prefix: string): AsyncIterable<string> {
     const { bucket, prefix: own } = this.#location;
     if (this.#protection.retention !== undefined) {
-      for await (const history of this.#versions.histories(own + prefix)) {
+      const keys = mapAhead(this.#versions.histories(own + prefix), PARALLEL_HEADS, async (history) => {
         const key = history.name.slice(own.length);
-        const isCurrent = history.versions.some((version) => version.isCurrent);
-        if (isCurrent || (!isProbe(key) && (await this.#versions.findHidden(history)) !== undefined))
-          yield key;
-      }
+        if (history.versions.some((version) => version.isCurrent)) return key;
+        return isProbe(key) || (await this.#versions.findHidden(history)) === undefined ? undefined : key;
+      });
+      for await (const key of keys) if (key !== undefined) yield key;
       if (!this.#versions.isUnsupported) return;
     }
     let token: string | undefined;
@@ -129,10 +136,10 @@ class S3Repository implements Repository {
 
   async delete(key: string): Promise<void> {
     // S3 would accept the request and add a delete marker, which reads ignore.
-    if (this.#isLocked(key) && (await this.#versions.findRetained(await this.#history(key))) !== undefined)
+    if (this.#isLocked(key) && (await this.locks?.isLocked(key)))
       throw new PortError('denied', {
         subject: `delete ${key}`,
-        message: `the object is protected for ${this.#protection.retention?.days} days (\`repository.retention\`)`,
+        message: `the object is protected for ${this.#protection.retention?.days} days after the last backup that needs it (\`repository.retention\`)`,
         hint: 'Run the command again after the retention period has ended.',
       });
     try {
@@ -177,7 +184,7 @@ class S3Repository implements Repository {
 
   async #create(key: string, bytes: Uint8Array, digest: string): Promise<'created' | 'exists'> {
     const locks = this.#isLocked(key);
-    const lock = locks ? retentionHeaders(this.#protection.retention, Date.now()) : {};
+    const lock = locks ? retentionHeaders(this.#protection.retention, serverTime(this.#client)) : {};
     for (let conflicts = 0; ; conflicts += 1) {
       let written: string | undefined;
       try {
@@ -253,7 +260,7 @@ class S3Repository implements Repository {
     const { retention } = this.#protection;
     if (retention === undefined) return [];
     const bytes = Buffer.from('is it locked?');
-    const now = Date.now();
+    const now = serverTime(this.#client);
     const lock = {
       ...retentionHeaders(retention, now),
       ObjectLockRetainUntilDate: new Date(now + PROBE_LOCK_MS),
@@ -262,6 +269,10 @@ class S3Repository implements Repository {
       const id = await this.#send(key, bytes, sha256(bytes), lock);
       if (!isVersioned({ id }))
         return ['The bucket has no versioning, so it ignores `repository.retention`.'];
+      if ((await this.#versions.readLock(this.#location.prefix + key))?.until === undefined)
+        return [
+          'Lock dates cannot be read (s3:GetObjectRetention), so a delete marker could hide an old object that a new backup reuses.',
+        ];
     } catch (error) {
       const failure = translate(`put ${key}`, error, { writes: true, locks: true });
       if (failure.failure !== 'denied') throw failure;

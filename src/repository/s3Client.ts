@@ -10,6 +10,7 @@ export interface S3ClientOptions extends BucketOptions {
 
 /** The number of times that the SDK itself tries one request. */
 const ATTEMPTS = 3;
+const MEASURABLE_SKEW_MS = 60_000;
 
 /** Creates a client whose requests all end in bounded time. Credentials come from the SDK's default provider chain. */
 export function createS3Client(options: S3ClientOptions): S3Client {
@@ -39,6 +40,13 @@ export function createS3Client(options: S3ClientOptions): S3Client {
   hurryFirst(client.config, Math.min(firstAnswerMs, requestTimeoutMs));
   abortStalledBodies(client.config, requestTimeoutMs);
   return client;
+}
+
+/** The store compares lock dates with its own clock. The SDK measures how far this machine's clock is from it. */
+export function serverTime({ config }: S3Client): number {
+  const { systemClockOffset } = config;
+  // The measurement is only accurate to the duration of a request.
+  return Date.now() + (Math.abs(systemClockOffset) > MEASURABLE_SKEW_MS ? systemClockOffset : 0);
 }
 
 /** The signature covers the same digest as the checksum. Passing it to the SDK avoids computing it twice. */

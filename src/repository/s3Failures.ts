@@ -74,13 +74,17 @@ export function encryptionHeaders(encryption: Encryption | undefined): Partial<P
   return { ServerSideEncryption: algorithm, ...(kmsKeyId === undefined ? {} : { SSEKMSKeyId: kmsKeyId }) };
 }
 
+export function lockMode({ mode }: Retention): 'COMPLIANCE' | 'GOVERNANCE' {
+  return mode === 'compliance' ? 'COMPLIANCE' : 'GOVERNANCE';
+}
+
 export function retentionHeaders(
   retention: Retention | undefined,
   now: number,
 ): Partial<PutObjectCommandInput> {
   if (retention === undefined) return {};
   return {
-    ObjectLockMode: retention.mode === 'compliance' ? 'COMPLIANCE' : 'GOVERNANCE',
+    ObjectLockMode: lockMode(retention),
     ObjectLockRetainUntilDate: new Date(now + retention.days * DAY_MS),
   };
 }

@@ -1,6 +1,8 @@
 import { HeadObjectCommand, ListObjectVersionsCommand, type S3Client } from '@aws-sdk/client-s3';
 import { PortError } from '../core/errors.ts';
-import { isUnsupported, translate } from './s3Failures.ts';
+import { Semaphore } from '../system/concurrency.ts';
+import { serverTime } from './s3Client.ts';
+import { DAY_MS, isMissingKey, isUnsupported, translate } from './s3Failures.ts';
 
 /** The metadata of objects that `put` writes. They are meant to be overwritten, so retention does not apply to them. */
 export const REPLACEABLE = { 'vlog-dr': 'replaceable' } as const;
@@ -18,15 +20,36 @@ export interface History {
   readonly versions: readonly Version[];
 }
 
+/** The lock of one version. Its mode and date are absent if it has none, or if the account may not read them. */
+export interface Lock {
+  readonly versionId: string | undefined;
+  readonly mode: 'COMPLIANCE' | 'GOVERNANCE' | undefined;
+  readonly until: number | undefined;
+  readonly isReplaceable: boolean;
+}
+
+/** Below the 50 connections of the S3 client. */
+export const PARALLEL_HEADS = 32;
+const MAX_REMEMBERED = 100_000;
+
+/**
+ * A follower writes several batches of records each second, and a lock of one is extended only within minutes. Listings
+ * therefore need not read the lock of every batch that a prune has deleted.
+ */
+const BATCH = /(^|\/)restate-records\/\d+\/\d{10}\/batches\//;
+
 /**
  * Reads the versions in a bucket. Object Lock protects a version from being removed, but anyone with write access can
  * still hide it behind a delete marker or a later version. A repository with retention therefore reads the oldest
- * version that is still within its retention period, whatever has been stored on top of it.
+ * version that is still locked, whatever has been stored on top of it.
  */
 export class S3Versions {
   readonly #client: S3Client;
   readonly #bucket: string;
   readonly #retentionMs: number;
+  readonly #heads = new Semaphore(PARALLEL_HEADS);
+  /** The hidden versions whose locks have ended. Most of them were pruned, and every listing meets them again. */
+  readonly #unlocked = new Set<string>();
   #isUnsupported = false;
 
   constructor(client: S3Client, bucket: string, retentionMs: number) {
@@ -73,29 +96,43 @@ export class S3Versions {
   }
 
   /** Returns the version that retention protects, if something hides it. */
-  async findHidden(history: History): Promise<Version | undefined> {
-    const oldest = this.#oldestRetained(history);
-    return oldest?.isCurrent === false ? await this.findRetained(history) : undefined;
+  findHidden({ name, versions }: History): Promise<Version | undefined> {
+    return this.findRetained({ name, versions: versions.filter(({ isCurrent }) => !isCurrent) });
   }
 
   /** Returns the version that retention protects, if there is one. */
-  async findRetained(history: History): Promise<Version | undefined> {
-    const oldest = this.#oldestRetained(history);
-    if (oldest === undefined) return undefined;
-    try {
-      const { Metadata } = await this.#client.send(
-        new HeadObjectCommand({ Bucket: this.#bucket, Key: history.name, ...selectVersion(oldest) }),
-      );
-      return Metadata?.['vlog-dr'] === REPLACEABLE['vlog-dr'] ? undefined : oldest;
-    } catch (error) {
-      throw translate(`head ${history.name}`, error, { writes: false });
+  async findRetained({ name, versions }: History): Promise<Version | undefined> {
+    // A bucket without versioning calls its only version `null`. Such a version cannot be locked.
+    for (const version of versions.filter((one) => isVersioned(one) || !one.isCurrent)) {
+      const id = `${version.id} ${name}`;
+      const now = serverTime(this.#client);
+      const firstEnd = version.storedAt + this.#retentionMs;
+      if (this.#unlocked.has(id) || (BATCH.test(name) && firstEnd + DAY_MS < now)) continue;
+      const lock = await this.readLock(name, version);
+      if (lock?.isReplaceable) return undefined;
+      // If the date of the lock is unknown, the version counts as locked for the period after it was written.
+      if (lock !== undefined && (lock.until ?? (isVersioned(version) ? firstEnd : 0)) > now) return version;
+      if (this.#unlocked.size >= MAX_REMEMBERED) this.#unlocked.clear();
+      if (!version.isCurrent) this.#unlocked.add(id);
     }
+    return undefined;
   }
 
-  /** A bucket without versioning calls its only version `null`. Such a version cannot be locked. */
-  #oldestRetained({ versions }: History): Version | undefined {
-    const since = Date.now() - this.#retentionMs;
-    return versions.find((version) => isVersioned(version) && version.storedAt > since);
+  /** Reads the lock of a version, by default of the current one. Returns `undefined` if the version does not exist. */
+  async readLock(name: string, version?: Version): Promise<Lock | undefined> {
+    const command = new HeadObjectCommand({ Bucket: this.#bucket, Key: name, ...selectVersion(version) });
+    try {
+      const head = await this.#heads.take(() => this.#client.send(command));
+      return {
+        versionId: head.VersionId,
+        mode: head.ObjectLockMode,
+        until: head.ObjectLockRetainUntilDate?.getTime(),
+        isReplaceable: head.Metadata?.['vlog-dr'] === REPLACEABLE['vlog-dr'],
+      };
+    } catch (error) {
+      if (isMissingKey(error)) return undefined;
+      throw translate(`head ${name}`, error, { writes: false });
+    }
   }
 
   async #page(prefix: string, marker: Marker, isFirst: boolean) {

@@ -10,6 +10,7 @@ import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repositor
 import { Semaphore } from '../../system/concurrency.ts';
 import { type BackupDeps, formatId, mapLogs } from '../backups.ts';
 import { archiveReportSchema } from '../restate/archive/summary.ts';
+import { branchReportSchema } from '../restate/branchReport.ts';
 
 import { neededByPoints } from '../restorePoints.ts';
 
@@ -27,6 +28,10 @@ const historyProblemSchema = z.object({
   id: z.string(),
   message: z.string(),
 });
+
+const archiveVerdictSchema = archiveReportSchema
+  .omit({ histories: true })
+  .extend({ registerSets: z.number() });
 
 /** How much `backups verify --data` read of a log's entries. */
 export const dataVerdictSchema = z.object({
@@ -53,7 +58,12 @@ export const backupsVerifyResultSchema = z.object({
     }),
   ),
   /** Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing object. */
-  restate: archiveReportSchema.omit({ histories: true }).extend({ registerSets: z.number() }).exactOptional(),
+  restate: archiveVerdictSchema
+    .extend({
+      /** Oldest first. Outside this list, `restorable` describes the current branch, and the other fields all of them. */
+      branches: z.array(archiveVerdictSchema.extend(branchReportSchema.shape)).exactOptional(),
+    })
+    .exactOptional(),
 });
 
 export type BackupsVerifyResult = z.output<typeof backupsVerifyResultSchema>;

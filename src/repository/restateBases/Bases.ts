@@ -57,6 +57,7 @@ export class Bases {
   /** The base is durable when this resolves. Its chunks must have been written before. */
   async write(unwritten: Omit<Base, 'digest'>): Promise<Base> {
     const base = withDigest(unwritten);
+    await this.repository.locks?.extend(listChunks(base).map((digest) => this.chunkKey(digest)));
     // A concurrent prune may have deleted a chunk that this base shares with an expired one.
     const [missing] = await this.findMissingChunks(base);
     if (missing !== undefined)
@@ -91,8 +92,10 @@ export class Bases {
         for (const digest of listChunks(item.base)) unused.delete(digest);
       }
       await TaskPool.each([...unused].slice(0, PARALLEL_REQUESTS), PARALLEL_REQUESTS, async (digest) => {
-        await this.repository.delete(this.chunkKey(digest));
         unused.delete(digest);
+        // A base that failed may have extended the lock. A later prune finds the chunk as an orphan.
+        if (await this.repository.locks?.isLocked(this.chunkKey(digest))) return;
+        await this.repository.delete(this.chunkKey(digest));
         deleted.push(this.chunkKey(digest));
       });
     }

@@ -27,7 +27,7 @@ export type Origin = Frozen<z.infer<typeof originSchema>>;
 
 type OriginSource = Pick<Repository, 'get' | 'url'>;
 
-function originKey(fingerprint: bigint | string): string {
+export function originKey(fingerprint: bigint | string): string {
   return `restate-bases/${fingerprint}/origin.json`;
 }
 

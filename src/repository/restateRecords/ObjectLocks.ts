@@ -19,7 +19,9 @@ export class ObjectLocks {
 
   async isLocked(key: string): Promise<boolean> {
     if (this.lockedFrom === Infinity) return false;
-    return ((await this.#repository.storedAt?.(key)) ?? 0) >= this.lockedFrom;
+    if (((await this.#repository.storedAt?.(key)) ?? 0) >= this.lockedFrom) return true;
+    // A later backup may have extended the lock.
+    return (await this.#repository.locks?.isLocked(key)) ?? false;
   }
 
   /** Returns the items before the first locked one, by binary search. They must be in the order in which they were stored. */

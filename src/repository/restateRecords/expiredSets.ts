@@ -7,6 +7,8 @@ export interface SetRetention {
   readonly keep: number;
   /** Sets from this time on are kept too. */
   readonly keepFrom: number;
+  /** Whether a later branch of the cluster has an intact backup of its metadata store. */
+  readonly isSuperseded?: boolean;
 }
 
 export const SETS_KEPT = 100;
@@ -20,19 +22,19 @@ const AFTER_RANGE_MS = 60_000;
  * on, because a rebuild needs that backup.
  */
 export async function findExpiredSets(
-  { backups, keep, keepFrom }: SetRetention,
+  { backups, keep, keepFrom, isSuperseded }: SetRetention,
   fingerprint: bigint,
   ranges: readonly RestorableRange[],
 ): Promise<string[]> {
   const refs = await backups.list(fingerprint);
   const expired = refs
-    .slice(0, -keep)
+    .slice(0, Math.max(0, refs.length - keep))
     .filter(({ takenAt }) => takenAt < keepFrom)
     .filter(
       ({ takenAt }) =>
         !ranges.some(({ from, until }) => from <= takenAt && takenAt <= until + AFTER_RANGE_MS),
     );
-  if (expired.length === 0) return [];
+  if (expired.length === 0 || isSuperseded) return expired.map(({ key }) => key);
   for (const ref of refs.filter(({ source }) => source === 'store').toReversed())
     if ('document' in (await backups.read(ref)))
       return expired.filter(({ takenAt }) => takenAt < ref.takenAt).map(({ key }) => key);

@@ -1,7 +1,7 @@
 import { largest } from '../../core/compare.ts';
 import { findExtent, type History } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { listed } from '../Repository.ts';
+import { filterUnlocked, listed } from '../Repository.ts';
 import { type BaseRef, Bases } from '../restateBases/Bases.ts';
 import { RestorePoints } from '../snapshots/restorePoints.ts';
 import { findExpiredSets, type SetRetention } from './expiredSets.ts';
@@ -20,6 +20,8 @@ export interface PrunePolicy {
   readonly lockedDays?: number | undefined;
   /** Without it, all register sets are kept. */
   readonly sets?: SetRetention | undefined;
+  /** Whether a later branch of the cluster is restorable. */
+  readonly isSuperseded?: boolean;
 }
 
 /** The objects that a prune deletes from one cluster's bases, record archive and register sets. */
@@ -32,6 +34,8 @@ export interface ArchivePrune {
   readonly sets: readonly string[];
   /** Why nothing is deleted. */
   readonly skipped?: string;
+  /** Why the chunks of the deleted bases stay. */
+  readonly chunksSkipped?: string;
 }
 
 interface HistoryPrune {
@@ -50,7 +54,7 @@ const ORPHAN_AFTER_MS = 86_400_000;
 /** Plans a prune without changing anything. See `decideRetention` for what is kept. */
 export async function planArchivePrune(archive: RecordArchive, policy: PrunePolicy): Promise<ArchivePrune> {
   const { repository, fingerprint } = archive;
-  const { now, sets } = policy;
+  const { now, sets, isSuperseded } = policy;
   const locks = new ObjectLocks(repository, policy);
   const store = new Bases(repository, fingerprint);
   const bases = await TaskPool.each(await store.list(), PARALLEL_REQUESTS, (ref) => store.read(ref));
@@ -62,7 +66,7 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   }
   const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
   const keepFrom = Math.min(policy.keepFrom, locks.lockedFrom);
-  const retention = decideRetention({ histories, bases, points, keepFrom, now });
+  const retention = decideRetention({ histories, bases, points, keepFrom, now, isSuperseded });
   const plans: HistoryPrune[] = [];
   for (const history of histories)
     plans.push(
@@ -71,26 +75,39 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
         : await planHistory(archive, locks, history, retention.floors.get(history.number) ?? []),
     );
   const unlockedSets = sets && { ...sets, keepFrom: Math.min(sets.keepFrom, locks.lockedFrom) };
+  const expiredSets = unlockedSets ? await findExpiredSets(unlockedSets, fingerprint, retention.ranges) : [];
+  const oldBases = retention.expiredBases.filter(({ at }) => at < locks.lockedFrom);
+  const expiredBases = await filterUnlocked(repository, oldBases, ({ key }) => key);
+  const orphans = await store.findOrphans(bases, Math.min(now - ORPHAN_AFTER_MS, locks.lockedFrom));
+  const unreadable = bases.find((item) => 'problem' in item && !expiredBases.includes(item.ref));
   return {
-    bases: retention.expiredBases.filter(({ at }) => at < locks.lockedFrom),
-    orphans: await store.findOrphans(bases, Math.min(now - ORPHAN_AFTER_MS, locks.lockedFrom)),
+    bases: expiredBases,
+    orphans: await filterUnlocked(repository, orphans, (digest) => store.chunkKey(digest)),
     histories: plans.filter(({ isExpired, keys }) => isExpired || keys.length > 0),
-    sets: unlockedSets ? await findExpiredSets(unlockedSets, fingerprint, retention.ranges) : [],
+    sets: await filterUnlocked(repository, expiredSets, (key) => key),
+    ...(unreadable && {
+      chunksSkipped: `${unreadable.ref.key} is damaged and may list any snapshot chunk, so no chunk is deleted.`,
+    }),
   };
 }
 
-/** A history is deleted as a whole, so it stays while its newest checkpoint, floor or batch is locked. */
+/** A history is deleted as a whole, so it stays while its start, or its newest object of any kind, is locked. */
 async function planExpiredHistory(
   archive: RecordArchive,
   locks: ObjectLocks,
-  { number }: History,
+  { number, logs }: History,
 ): Promise<HistoryPrune> {
   const names = archive.keys(number);
   const keys = await listed(archive.repository, names.prefix, (key) => key);
-  for (const prefix of [names.checkpoints, names.floors, names.batches]) {
-    const newest = keys.findLast((key) => key.startsWith(prefix));
-    if (newest !== undefined && (await locks.isLocked(newest))) return { number, isExpired: false, keys: [] };
-  }
+  const prefixes = [
+    names.checkpoints,
+    names.floors,
+    names.batches,
+    ...logs.map(({ logId }) => names.chunks(logId)),
+  ];
+  const newest = prefixes.flatMap((prefix) => keys.findLast((key) => key.startsWith(prefix)) ?? []);
+  for (const key of [names.checkpoint(0), ...newest])
+    if (await locks.isLocked(key)) return { number, isExpired: false, keys: [] };
   return { number, isExpired: true, keys };
 }
 

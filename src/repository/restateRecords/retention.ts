@@ -14,6 +14,8 @@ export interface RetentionInput {
   /** Every restorable moment from this time on stays restorable. */
   readonly keepFrom: number;
   readonly now: number;
+  /** Whether a later branch of the cluster is restorable. If so, the newest moment of this one expires like any other. */
+  readonly isSuperseded?: boolean | undefined;
 }
 
 export interface Retention {
@@ -32,7 +34,8 @@ const GRACE_MS = 10 * 60_000;
  * Decides what can be deleted. Pure. The following stay restorable: every restore point, every moment from `keepFrom`
  * on, and the newest restorable moment however old it is. A point holds its own records, so it needs only its base.
  */
-export function decideRetention({ histories, bases, points, keepFrom, now }: RetentionInput): Retention {
+export function decideRetention(input: RetentionInput): Retention {
+  const { histories, bases, points, keepFrom, now, isSuperseded = false } = input;
   const intact = bases.flatMap((item) => ('base' in item ? [item.base] : []));
   const continued = new Map(
     histories.map((history) => [history, intact.filter((base) => continuesBase(history, base))]),
@@ -44,7 +47,8 @@ export function decideRetention({ histories, bases, points, keepFrom, now }: Ret
   const ranges: RestorableRange[] = [];
   for (const [history, own] of continued) {
     const endsAt = history.completeUntil ?? history.start.at;
-    if (endsAt < keepFrom && history !== newestRestorable && history !== histories.at(-1)) {
+    const isNewest = history === newestRestorable || history === histories.at(-1);
+    if (endsAt < keepFrom && (isSuperseded || !isNewest)) {
       expiredHistories.push(history);
       continue;
     }

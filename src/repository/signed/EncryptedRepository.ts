@@ -1,5 +1,5 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
-import type { Repository, RepositoryGuarantees } from '../Repository.ts';
+import type { Locks, Repository, RepositoryGuarantees } from '../Repository.ts';
 import type { AgeKeys } from './age.ts';
 
 /** The header of every file in the age format. None of our unencrypted objects begins with it. */
@@ -12,6 +12,7 @@ const AGE = Buffer.from('age-encryption.org/v1\n');
  */
 export class EncryptedRepository implements Repository {
   readonly url: string;
+  readonly locks: Locks | undefined;
   readonly #inner: Repository;
   readonly #age: AgeKeys | undefined;
   readonly #notify: (problem: string) => void;
@@ -24,6 +25,7 @@ export class EncryptedRepository implements Repository {
    */
   constructor(inner: Repository, age?: AgeKeys, tell: (problem: string) => void = () => {}) {
     this.url = inner.url;
+    this.locks = inner.locks;
     this.#inner = inner;
     this.#age = age;
     this.#notify = tell;

@@ -1,6 +1,9 @@
 import { PortError } from '../../core/errors.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import {
   isRepositoryKey,
+  type Locks,
+  listed,
   type PassedOver,
   type Repository,
   type RepositoryGuarantees,
@@ -29,6 +32,7 @@ export interface RepositoryKeys {
 /** Limits on the number of cached object locations, and on the number of ignored names that are recorded. */
 const PLACES = 16_384;
 const NAMED = 1_000;
+const PARALLEL_LOOKUPS = 16;
 
 /**
  * A repository that returns only objects that a trusted key has signed, no matter who can write to it:
@@ -42,6 +46,7 @@ const NAMED = 1_000;
  */
 export class SignedRepository implements Repository {
   readonly url: string;
+  readonly locks: Locks | undefined;
   readonly signed: { readonly passedOver: PassedOver[] } = { passedOver: [] };
   readonly #inner: Repository;
   readonly #trusted: readonly PublicKey[];
@@ -64,6 +69,7 @@ export class SignedRepository implements Repository {
     this.#own = own;
     this.#notify = tell;
     this.#hasOthers = this.#trusted.some((one) => one !== own);
+    this.locks = inner.locks && this.#wrapLocks(inner.locks);
   }
 
   async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
@@ -153,6 +159,27 @@ export class SignedRepository implements Repository {
 
   close(): Promise<void> {
     return this.#inner.close();
+  }
+
+  #wrapLocks(locks: Locks): Locks {
+    const findNames = async (key: string): Promise<string[]> => {
+      const other = this.#hasOthers ? await this.#find(key) : undefined;
+      return [...(await this.#likelyLocations(key)), ...(other ? [other] : [])].map(({ name }) => name);
+    };
+    return {
+      extend: async (keys) => {
+        const retained = await this.#retainedObjects();
+        // An object that a revoked key signed is trusted only while the list that vouches for it exists.
+        const lists = keys.some((key) => retained.has(key))
+          ? await listed(this.#inner, RETAINED_PREFIX, (name) => this.#findSigner(name) && name)
+          : [];
+        await locks.extend([...lists, ...(await TaskPool.each(keys, PARALLEL_LOOKUPS, findNames)).flat()]);
+      },
+      isLocked: async (key) => {
+        for (const name of await findNames(key)) if (await locks.isLocked(name)) return true;
+        return false;
+      },
+    };
   }
 
   #requireSigningKey(key: string): PrivateKey {

@@ -176,6 +176,10 @@ export class Snapshots {
     return new Snapshots({ ...this.#writer, repository: change(this.repository), random: this.#random });
   }
 
+  keyOf(ref: SnapshotRef): string {
+    return documentKey(this.#writer.clusterId, ref);
+  }
+
   /** Deletes a snapshot. Idempotent. The caller must have checked that it is not the newest snapshot of its log. */
   remove(ref: SnapshotRef): Promise<void> {
     return this.repository.delete(documentKey(this.#writer.clusterId, ref));

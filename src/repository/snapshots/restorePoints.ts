@@ -1,7 +1,9 @@
 import { DrError } from '../../core/errors.ts';
 import { listed, type Repository, readObject } from '../Repository.ts';
+import { Bases } from '../restateBases/Bases.ts';
 import { createObject } from './documents.ts';
 import { encodeDocument, withDigest } from './format.ts';
+import { lockPointData } from './locks.ts';
 import { decodeRestorePoint, type RestorePoint } from './restorePoint.ts';
 
 /** The facts about a restore point that its key reveals without a read. */
@@ -53,6 +55,7 @@ export class RestorePoints {
    * would remain the latest.
    */
   async write<P extends NewPoint>(made: P): Promise<P> {
+    await this.#lockData(made);
     const newest = (await this.list(clusterKey(made.cluster))).at(-1);
     const point = { ...made, at: Math.max(made.at, (newest?.at ?? 0) + 1) };
     const document = withDigest(point);
@@ -108,6 +111,15 @@ export class RestorePoints {
   /** Deletes a point. Idempotent. The objects that the point refers to are kept, because other points may need them. */
   async remove(ref: PointRef): Promise<void> {
     await this.repository.delete(ref.key);
+  }
+
+  /** A point must not stay locked for longer than the objects that it needs, most of which earlier backups wrote. */
+  async #lockData(point: NewPoint): Promise<void> {
+    const { repository } = this;
+    if (point.engine === 'native') return await lockPointData(repository, point);
+    // The base has extended the locks of its own chunks.
+    const bases = new Bases(repository, BigInt(point.cluster.fingerprint));
+    if (point.base !== undefined) await repository.locks?.extend([bases.refOf(point.base).key]);
   }
 }
 

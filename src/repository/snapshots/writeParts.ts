@@ -5,7 +5,7 @@ import { sumBy } from '../../core/compare.ts';
 import { compareMoments, sameGeneration } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { listed, readObject } from '../Repository.ts';
+import { filterUnlocked, listed, readObject } from '../Repository.ts';
 import { createObject, type SnapshotWriter, snapshotDocument, snapshotFields } from './documents.ts';
 import {
   type CompactSnapshot,
@@ -61,6 +61,7 @@ export async function prepareSnapshot(
   }
   const stored = await storeParts(writer, chain, previous);
   const parts = stored.map(({ part }) => part);
+  await writer.repository.locks?.extend(parts.flatMap((part) => partKeys(writer.clusterId, chain, part)));
   const { segments, ...head } = chain;
   const fields = { ...snapshotFields(writer, chain, previous), schemaVersion: 2 as const, parts };
   const newest = segmentsIn(chain, { from: parts.at(-1)?.to ?? 0, to: lastSegment(chain).index + 1 });
@@ -180,5 +181,6 @@ export async function removeUnusedParts(store: SnapshotStore, logId: LogId): Pro
   if (documents.length < read.length || newest === undefined) return;
   const used = new Set(documents.flatMap(({ keys }) => keys));
   const unused = stored.filter(({ key, ref }) => !used.has(key) && compareMoments(ref, newest.ref) <= 0);
-  await TaskPool.each(unused, AT_ONCE, ({ key }) => repository.delete(key));
+  const unlocked = await filterUnlocked(repository, unused, ({ key }) => key);
+  await TaskPool.each(unlocked, AT_ONCE, ({ key }) => repository.delete(key));
 }

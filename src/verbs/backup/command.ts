@@ -7,6 +7,7 @@ import { DrError } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
+import { extendLocks } from '../../engines/locks.ts';
 import { backupData, type LogDataBackup } from '../../engines/native/backupData.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { ownRepository, toRequirement } from '../../engines/native/ownRepository.ts';
@@ -55,6 +56,7 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
         prepareDataBackup(dataDeps(connection)).then((deps) => backupData(deps, logIds)),
       )
     : undefined;
+  await orInterrupted(app, extendLocks(connection));
   const ok = chains.ok && (data ?? []).every(({ outcome }) => outcome === 'done');
   const result = { ...chains, ok, ...(data && { data }) };
   app.out.result(result, () => `${chainText(result)}${data ? dataText(app.out, data) : ''}`);
@@ -84,6 +86,7 @@ async function backupRegisters(
         ),
       )
     : undefined;
+  await orInterrupted(app, extendLocks(connection));
   const ok = saved.ok && records?.problem === undefined && (records?.gaps.length ?? 0) === 0;
   const result = { ...saved, ok, ...(records && { records }) };
   const from =

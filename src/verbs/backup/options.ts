@@ -24,10 +24,10 @@ export const backup: readonly CommandSpec<App>[] = [
       ['--webhook-file <FILE>', 'post raised and cleared alarms to the URL in this file'],
       ['--no-verify-after-upload', 'do not read each snapshot back'],
       ['--restore-points <TIME>', 'create a restore point at this interval, such as 15m, 2h or 1d'],
-      ['--keep-points <N>', 'keep the newest N unnamed restore points (default: 100)'],
+      ['--keep-points <N>', 'keep the newest N unnamed restore points (default: as stored, else 100)'],
       [
         '--keep-points-for <TIME>',
-        'also keep all restore points, and on Restate all moments, younger than this (default: 1d)',
+        'also keep all restore points, and on Restate all moments, younger than this (default: as stored, else 1d)',
       ],
       [
         '--verify-every <TIME>',

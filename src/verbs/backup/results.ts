@@ -3,6 +3,8 @@ import { generationSchema, positionSchema } from '../../core/codec/common.ts';
 import { logDataBackupSchema } from '../../engines/native/backupData.ts';
 import { archiveReportSchema, logRangeSchema } from '../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../engines/restate/backup.ts';
+import { branchReportSchema } from '../../engines/restate/branchReport.ts';
+import { retentionPolicySchema } from '../../repository/retentionPolicy.ts';
 
 /** Results of `backup` and `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`. */
 const snapshot = {
@@ -54,7 +56,7 @@ export const backupResultSchema = z.object({
     .exactOptional(),
 });
 
-export const backupsListResultSchema = z.object({
+const branchListSchema = z.object({
   repository: z.string(),
   /** Identifies a Restate cluster. */
   fingerprint: z.string().exactOptional(),
@@ -83,6 +85,15 @@ export const backupsListResultSchema = z.object({
   configSavedAt: z.number().nullable(),
   /** Restate only, and only if records were archived. */
   archive: archiveReportSchema.exactOptional(),
+});
+
+export const backupsListResultSchema = branchListSchema.extend({
+  /** The retention that the repository stores for this cluster. */
+  retention: retentionPolicySchema.exactOptional(),
+  /** Restate only: the cluster's whole history, oldest first. The fields above describe the current branch. */
+  branches: z
+    .array(branchListSchema.pick({ snapshots: true, archive: true }).extend(branchReportSchema.shape))
+    .exactOptional(),
 });
 
 /** `document` is the stored object itself: see the format of snapshots. */
@@ -130,6 +141,8 @@ export const backupsPruneResultSchema = z.object({
       deleted: z.array(z.string()),
       /** Why nothing of this log is deleted. */
       skipped: z.string().exactOptional(),
+      /** With `--data`: why only snapshots of this log are deleted. */
+      dataSkipped: z.string().exactOptional(),
       /** With `--data`: objects and manifests that no kept chain needs. */
       data: z.array(z.string()).exactOptional(),
     }),
@@ -137,13 +150,23 @@ export const backupsPruneResultSchema = z.object({
   /** Restate only; `logs` is then empty. */
   restate: z
     .object({
-      /** The ids of the bases, and the numbers of the whole histories, that are deleted. */
+      /** The ids of the bases, and the numbers of the current branch's whole histories, that are deleted. */
       bases: z.array(z.string()),
       histories: z.array(z.number()),
       /** The keys of the objects. The snapshot files of the bases are included only once they have been deleted. */
       deleted: z.array(z.string()),
-      /** Why nothing is deleted. */
+      /** Why expired objects remain. */
       skipped: z.string().exactOptional(),
+      /** The same lists for each branch, oldest first. */
+      branches: z
+        .array(
+          branchReportSchema.extend({
+            bases: z.array(z.string()),
+            histories: z.array(z.number()),
+            deleted: z.array(z.string()),
+          }),
+        )
+        .exactOptional(),
     })
     .exactOptional(),
 });

@@ -4,7 +4,7 @@ import { canonicalJson } from '../../core/canonical.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
 import { describeDurability } from '../../core/durability.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { describeGeneration, sameGeneration } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import {
@@ -15,6 +15,7 @@ import {
   mapLogs,
   setBackupDeps,
 } from '../../engines/backups.ts';
+import type { RestateConnection } from '../../engines/connection.ts';
 import { versionsText } from '../../plans/text.ts';
 import type { Found } from '../../repository/snapshots/read.ts';
 import { listSets } from '../backup/restate.ts';
@@ -24,36 +25,80 @@ import type {
   BackupsShowResult,
   ChainChange,
 } from '../backup/results.ts';
+import { branchesText, findBranches, findCurrentBranch } from './branches.ts';
 import { archiveText } from './restate.ts';
+import { readStoredRetention, retentionText } from './retention.ts';
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
 export const backupsListCommand: Command<Cli & Clusters> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
-  const isRestate = connection.engine === 'restate';
-  const result = isRestate
-    ? await listSets(setBackupDeps(connection), app.clock.now())
-    : await listBackups(backupDeps(connection), logs.length === 0 ? {} : { logs });
-  const damaged = result.snapshots.filter(({ state }) => state === 'damaged').length;
+  if (connection.engine === 'restate') return await listRestate(app, connection);
+  const deps = backupDeps(connection);
+  const listing = await listBackups(deps, logs.length === 0 ? {} : { logs });
+  const stored = await readStoredRetention(deps.snapshots.repository, connection.cluster.clusterId);
+  const result: BackupsListResult = { ...listing, retention: stored.policy };
   app.out.result(result, () => {
     if (result.snapshots.length === 0) return `${result.repository} holds no snapshot of this cluster.`;
-    const rows = result.snapshots.map((one) => [
-      one.id,
-      one.takenAt === undefined ? '' : momentText(one.takenAt),
-      versionsText(one.registers ?? {}) || String(one.segments ?? ''),
-      one.state === 'sound' ? 'ok' : `DAMAGED: ${one.problem ?? ''}`,
-    ]);
     const fences = result.fences.map(
       ({ logId: log, recovery }) => `log ${log} was fenced by recovery ${describeGeneration(recovery)}`,
     );
-    return [
-      app.out.table(['snapshot', 'taken', isRestate ? 'registers' : 'segments', ''], rows),
-      ...fences,
-      ...(result.archive === undefined ? [] : archiveText(result.archive)),
-    ].join('\n');
+    return [snapshotTable(app, result, 'segments'), ...fences, ...retentionText(stored)].join('\n');
   });
-  return damaged + (result.archive?.problems.length ?? 0) === 0 ? EXIT.done : EXIT.attention;
+  return isDamaged(result) || stored.damage !== undefined ? EXIT.attention : EXIT.done;
 };
+
+async function listRestate(app: Cli, connection: RestateConnection): Promise<ExitCode> {
+  const deps = setBackupDeps(connection);
+  const current = await findCurrentBranch(deps);
+  const list = (fingerprint: bigint) =>
+    listSets({ ...deps, expected: { ...deps.expected, fingerprint } }, app.clock.now());
+  const own = await list(current);
+  const found = await findBranches(deps, current);
+  const branches: NonNullable<BackupsListResult['branches']> = [];
+  for (const { fingerprint, report } of found) {
+    const { snapshots, archive } = fingerprint === current ? own : await list(fingerprint);
+    branches.push({ ...report, snapshots, ...(archive && { archive }) });
+  }
+  const stored = await readStoredRetention(deps.backups.repository, String(current));
+  const problems = found.flatMap((branch) => branch.problems);
+  const describe = (branch: (typeof branches)[number]): string[] => {
+    const { snapshots, archive, restorePoints, state } = branch;
+    return [
+      snapshots.length === 0
+        ? `${own.repository} holds no snapshot of this ${branches.length > 1 ? 'branch' : 'cluster'}.`
+        : snapshotTable(app, branch, 'registers'),
+      ...(archive === undefined ? [] : archiveText(archive, state)),
+      ...(restorePoints === 0 ? [] : [`Restore points: ${restorePoints}`]),
+    ];
+  };
+  const result: BackupsListResult = { ...own, retention: stored.policy, branches };
+  app.out.result(result, () =>
+    [
+      ...branchesText(branches, describe),
+      ...problems.map(({ key, problem }) => `DAMAGED ${key}: ${problem}`),
+      ...retentionText(stored),
+    ].join('\n'),
+  );
+  const isIntact = !branches.some(isDamaged) && problems.length === 0 && stored.damage === undefined;
+  return isIntact ? EXIT.done : EXIT.attention;
+}
+
+type Listed = Pick<BackupsListResult, 'snapshots' | 'archive'>;
+
+function isDamaged({ snapshots, archive }: Listed): boolean {
+  return snapshots.some(({ state }) => state === 'damaged') || (archive?.problems.length ?? 0) > 0;
+}
+
+function snapshotTable({ out }: Cli, { snapshots }: Listed, contents: 'registers' | 'segments'): string {
+  const rows = snapshots.map((one) => [
+    one.id,
+    one.takenAt === undefined ? '' : momentText(one.takenAt),
+    versionsText(one.registers ?? {}) || String(one.segments ?? ''),
+    one.state === 'sound' ? 'ok' : `DAMAGED: ${one.problem ?? ''}`,
+  ]);
+  return out.table(['snapshot', 'taken', contents, ''], rows);
+}
 
 /** `backups show ID`: one snapshot as it is stored, its digest checked. */
 export const backupsShowCommand: Command<Cli & Clusters> = async (app, [id = '']) => {

@@ -1,18 +1,22 @@
 import { type Cli, type Clusters, type Command, confirmApply } from '../../cli/app.ts';
 import { sameCommand } from '../../cli/typed.ts';
-import { type Chain, findSegment } from '../../core/chain.ts';
-import { smallest, sumBy } from '../../core/compare.ts';
+import type { Chain } from '../../core/chain.ts';
+import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import type { LogId } from '../../core/ids.ts';
 import { type BackupDeps, backupDeps, dataDeps, formatId, mapLogs } from '../../engines/backups.ts';
 import { neededByPoints } from '../../engines/restorePoints.ts';
-import type { NamedData } from '../../repository/data/format.ts';
+import { truncateLines } from '../../plans/text.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import { filterUnlocked } from '../../repository/Repository.ts';
+import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import type { SnapshotRef } from '../../repository/snapshots/format.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { BackupsPruneResult } from '../backup/results.ts';
-import { pruneRestate } from './restate.ts';
+import { namedData, prunableData } from './pruneData.ts';
+import { pruneRestate } from './pruneRestate.ts';
+import { choosePruneRetention, countedFromText } from './retention.ts';
 
 const DAY_MS = 86_400_000;
 /** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
@@ -23,16 +27,23 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
   const deps = backupDeps(connection);
-  const olderThan = options.count('olderThan');
+  const { repository } = deps.snapshots;
+  const retention = await choosePruneRetention(
+    { repository, reporter: app.reporter },
+    connection.cluster.clusterId,
+    options,
+  );
+  const { keep, keepMs, skipped } = retention;
+  const now = app.clock.now();
+  const countedFrom = keepMs === 0 ? now : await findNewestBackup(deps, now);
   // Locked objects cannot be deleted. The extra day covers the time between taking a snapshot and storing it.
   const lockedDays = connection.config.repository?.retention?.days;
-  const days = lockedDays === undefined ? olderThan : Math.max(olderThan ?? 0, lockedDays + 1);
+  const keepFrom = Math.min(
+    keepMs === 0 ? Infinity : countedFrom - keepMs,
+    lockedDays === undefined ? Infinity : now - (lockedDays + 1) * DAY_MS,
+  );
   const archive = options.flag('data') ? dataDeps(connection).archive : undefined;
-  const retention = {
-    keep: options.count('keep', 1) ?? 100,
-    ...(days === undefined ? {} : { keepFrom: app.clock.now() - days * DAY_MS }),
-  };
-  const plan = await planPruneBackups(deps, retention, archive);
+  const plan = await planPruneBackups(deps, { keep, keepFrom, skipped }, archive);
   const snapshots = sumBy(plan.logs, (log) => log.delete.length);
   const objects = sumBy(plan.logs, (log) => log.data?.length ?? 0);
   const count = snapshots + objects;
@@ -43,6 +54,11 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
       connection.config.cluster,
       `${snapshots} snapshots${objects > 0 ? ` and ${objects} data objects` : ''} will be permanently deleted.`,
     );
+  if (options.flag('confirm')) await retention.store();
+  const reasons = plan.logs.flatMap(({ logId, skipped, dataSkipped }) => [
+    ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
+    ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
+  ]);
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
     : describePrune(plan, { applied: false });
@@ -53,16 +69,29 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
         log.logId,
         String(log.kept),
         String(log.deleted.length + (log.data?.length ?? 0)),
-        log.skipped ?? '',
       ]);
-      const message = count === 0 ? 'There is nothing to delete.' : 'Nothing was deleted.';
-      const ending = result.applied ? '' : `\n${message}`;
-      return `${app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete', ''], rows)}${ending}`;
+      const message = count + reasons.length === 0 ? 'There is nothing to delete.' : 'Nothing was deleted.';
+      return [
+        app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete'], rows),
+        ...truncateLines(reasons),
+        ...countedFromText(countedFrom, now),
+        ...(result.applied ? [] : [message]),
+      ].join('\n');
     },
     result.applied || count === 0 ? undefined : sameCommand(app.typed, '--confirm'),
   );
-  return EXIT.done;
+  return reasons.length === 0 ? EXIT.done : EXIT.attention;
 };
+
+/** Returns the time from which the ages of the snapshots are counted. */
+async function findNewestBackup(deps: BackupDeps, now: number): Promise<number> {
+  const newest = await mapLogs(deps, undefined, async ({ snapshots }, logId) => {
+    for await (const item of snapshots.newestFirst(logId))
+      if ('document' in item) return [{ key: snapshots.keyOf(item.ref), at: item.document.takenAt }];
+    return [];
+  });
+  return await findRetentionClock(deps.snapshots.repository, newest.flat(), now);
+}
 
 type HistoryEntry = Prunable & { readonly ref: SnapshotRef; readonly chain?: Chain };
 
@@ -75,6 +104,7 @@ interface PrunePlan {
     readonly delete: readonly SnapshotRef[];
     readonly newest: SnapshotRef | undefined;
     readonly skipped?: string;
+    readonly dataSkipped?: string;
     /** The keys of backed-up entries that no retained chain needs. */
     readonly data?: readonly string[];
   }[];
@@ -96,36 +126,49 @@ export async function planPruneBackups(
   const points = archive && (await neededByPoints(archive));
   const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
-    // Without the register, there is no way to know which entries the log still needs.
-    const register = archive && (await metaStore.get(logId));
-    const isClear =
-      archive !== undefined && points !== undefined && register !== undefined && !('skipped' in log);
-    const data = isClear
-      ? prunableData(await namedData(archive, logId), [register, ...chains], points.get(logId))
-      : undefined;
-    return { ...log, ...(data && { data }) };
+    if (archive === undefined || log.skipped !== undefined) return log;
+    if (points === undefined)
+      return {
+        ...log,
+        dataSkipped: 'A restore point is damaged, so it is not known which entries it needs.',
+      };
+    const register = await metaStore.get(logId);
+    if (register === undefined)
+      return {
+        ...log,
+        dataSkipped: 'The MetaStore has no chain, so it is not known which entries the log needs.',
+      };
+    const data = prunableData(await namedData(archive, logId), [register, ...chains], points.get(logId));
+    return { ...log, data: await filterUnlocked(archive.repository, data, (key) => key) };
   });
   return { repository: deps.snapshots.repository.url, logs };
 }
 
-async function planLog(snapshots: BackupDeps['snapshots'], logId: LogId, retention: Retention) {
+type LogPlan = PrunePlan['logs'][number] & { readonly chains: readonly Chain[] };
+
+async function planLog(
+  snapshots: BackupDeps['snapshots'],
+  logId: LogId,
+  retention: Retention,
+): Promise<LogPlan> {
   const entries: HistoryEntry[] = [];
+  let { skipped } = retention;
   for await (const found of snapshots.documents(logId)) {
-    if ('problem' in found)
-      return {
-        logId,
-        kept: entries.length,
-        chains: [],
-        delete: [],
-        newest: undefined,
-        skipped: `${formatId(found.ref)} is damaged.`,
-      };
+    if ('problem' in found) {
+      skipped ??= `${formatId(found.ref)} is damaged.`;
+      continue;
+    }
     const { kind, version, takenAt } = found.document;
     const chain = found.document.kind === 'snapshot' ? belowTrimPoint(found.document.chain) : undefined;
     if (kind === 'snapshot' || kind === 'gap')
       entries.push({ ref: found.ref, version, kind, takenAt, ...(chain && { chain }) });
   }
-  const superfluous = planPrune(entries, retention);
+  if (skipped !== undefined)
+    return { logId, kept: entries.length, chains: [], delete: [], newest: undefined, skipped };
+  const expired = planPrune(entries, retention);
+  // The lock of a snapshot is extended while it is the newest. Deleting the ones after it would leave a hole.
+  const unlocked = await filterUnlocked(snapshots.repository, expired, ({ ref }) => snapshots.keyOf(ref));
+  const superfluous = unlocked.filter((entry, index) => entry === expired[index]);
   const retained = entries.slice(superfluous.length).filter(({ kind }) => kind === 'snapshot');
   const chains = retained.flatMap(({ chain }) => chain ?? []);
   const refs = superfluous.map(({ ref }) => ref);
@@ -167,11 +210,11 @@ export function describePrune(
   return {
     applied,
     repository: plan.repository,
-    logs: plan.logs.map(({ logId, kept, delete: refs, skipped, data }) => ({
+    logs: plan.logs.map(({ logId, kept, delete: refs, skipped, dataSkipped, data }) => ({
       logId,
       kept,
       deleted: refs.map(formatId),
-      ...(skipped !== undefined && { skipped }),
+      ...omitUndefined({ skipped, dataSkipped }),
       ...(data && { data: [...data] }),
     })),
   };
@@ -183,6 +226,8 @@ interface Retention {
   readonly keep: number;
   /** Keep the snapshots taken at or after this time, in milliseconds since 1970. */
   readonly keepFrom?: number;
+  /** Why no log may be pruned. */
+  readonly skipped?: string | undefined;
 }
 
 interface Prunable {
@@ -208,74 +253,4 @@ export function planPrune<T extends Prunable>(oldestFirst: readonly T[], retenti
     byAge === undefined ? Infinity : oldestFirst.indexOf(byAge),
   );
   return oldestFirst.slice(0, cut);
-}
-
-const NEVER = 1n << 63n;
-
-/** An object in a log's backed-up data, and whether the manifests of its segment still need it. */
-interface NamedObject {
-  readonly named: NamedData;
-  /** True if its segment has an intact manifest and no manifest lists this object. */
-  readonly superfluous: boolean;
-}
-
-/**
- * Returns the keys that no retained chain needs: everything below the trim points of all retained chains, and the
- * objects of a segment that has a manifest if no manifest lists them. The retained chains are the register's chain and
- * those of the remaining snapshots. `pointsFrom` is the first position that a restore point needs. Pure.
- */
-function prunableData(
-  all: readonly NamedObject[],
-  retained: readonly Chain[],
-  pointsFrom: Position = NEVER,
-): string[] {
-  // Without a chain, there is no way to know what is needed.
-  if (retained.length === 0) return [];
-  const trimmed = retained.map(({ trimPoint }) => trimPoint).reduce(smallest, pointsFrom);
-  return all
-    .filter(({ named, superfluous }) => superfluous || endOf(named, retained) <= trimmed)
-    .map(({ named }) => named.key);
-}
-
-/**
- * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its segment
- * ends. If no chain lists that segment, the manifest is kept.
- */
-function endOf(named: NamedData, retained: readonly Chain[]): Position {
-  switch (named.kind) {
-    case 'object':
-      return named.object.to;
-    case 'segment':
-      return named.ref.end;
-    case 'part': {
-      const [segment] = retained.flatMap((chain) => findSegment(chain, named.logletId) ?? []);
-      return segment?.end ?? NEVER;
-    }
-  }
-}
-
-/** Reads every manifest of the log. If a manifest is damaged, none of its segment's objects counts as superfluous. */
-async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject[]> {
-  const all: NamedData[] = [];
-  for await (const named of archive.names(logId)) all.push(named);
-  const needed = new Map<LogletId, Set<string> | 'all'>();
-  for (const named of all) {
-    if (named.kind === 'object') continue;
-    const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
-    const manifest = await archive.manifest(named.key, digest).catch(() => undefined);
-    const digests = manifest?.objects.map(({ sha256 }) => sha256);
-    const before = needed.get(named.logletId);
-    needed.set(
-      named.logletId,
-      digests === undefined || before === 'all' ? 'all' : new Set([...(before ?? []), ...digests]),
-    );
-  }
-  // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be needed.
-  const whole = new Set(all.flatMap((named) => (named.kind === 'segment' ? [named.logletId] : [])));
-  return all.map((named) => {
-    const shas = needed.get(named.logletId);
-    const isNamed =
-      named.kind !== 'object' || shas === undefined || shas === 'all' || shas.has(named.object.sha256);
-    return { named, superfluous: !isNamed && whole.has(named.logletId) };
-  });
 }

@@ -3,6 +3,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
+import { extendLocks } from '../../engines/locks.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
 import { withoutKnownDamage } from '../../repository/checks/KnownDamage.ts';
@@ -23,6 +24,8 @@ export async function createPoint(
       message: `${points.repository.url} already has a restore point named ${name} (${taken.id}). Nothing was changed.`,
       hint: 'Choose another name.',
     });
+  // A recovery from the point also needs the saved configuration or registers, which may be much older.
+  await extendLocks(connection, { skipsBatches: true });
   return connection.engine === 'restate'
     ? await createOfRestate(app, connection, name)
     : await createNative(app, connection, name);

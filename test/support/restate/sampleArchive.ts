@@ -21,16 +21,16 @@ import { appendUpTo, emptyHistory } from '../restateRecords.ts';
 
 export const LATER = 86_400_000;
 
-/** The backups of a Restate cluster with the fingerprint 7. In its histories, the record with the LSN n is created at the time n. */
+/** The backups of a Restate cluster with the fingerprint 7 by default. In its histories, the record with the LSN n is created at the time n. */
 export class SampleArchive {
   readonly repository: Repository;
   readonly archive: RecordArchive;
   readonly bases: Bases;
 
-  constructor(repository: Repository = new MemoryRepository()) {
+  constructor(repository: Repository = new MemoryRepository(), fingerprint = 7n) {
     this.repository = repository;
-    this.archive = new RecordArchive(repository, 7n);
-    this.bases = new Bases(repository, 7n);
+    this.archive = new RecordArchive(repository, fingerprint);
+    this.bases = new Bases(repository, fingerprint);
   }
 
   /** History 1 is complete until 101, in chunks of ten records, with bases at 15, 45 and 75. */
@@ -69,7 +69,7 @@ export class SampleArchive {
       schemaVersion: 1,
       id,
       at,
-      cluster: { name: 'lab', fingerprint: '7' },
+      cluster: { name: 'lab', fingerprint: String(this.archive.fingerprint) },
       registers: {},
       writtenBy: 'test',
     } as const;
@@ -89,7 +89,8 @@ export class SampleArchive {
   /** Returns the key of a backup of the registers that was taken at this time. */
   async addSet(at: number, source: 'store' | 'caches' = 'store'): Promise<string> {
     const set = new Map([['sample', { version: at, bytes: Uint8Array.of(1) }]]);
-    return (await this.sets(at).write({ name: 'lab', fingerprint: 7n }, set, source)).ref.key;
+    return (await this.sets(at).write({ name: 'lab', fingerprint: this.archive.fingerprint }, set, source))
+      .ref.key;
   }
 
   sets(now = LATER): SetBackups {

@@ -6,7 +6,7 @@ import type { SetBackups } from '../../../repository/registerSets.ts';
 import type { BaseRef } from '../../../repository/restateBases/Bases.ts';
 import { findUsableBase } from '../../../repository/restateRecords/check.ts';
 import { SETS_KEPT } from '../../../repository/restateRecords/expiredSets.ts';
-import { applyArchivePrune, planArchivePrune } from '../../../repository/restateRecords/prune.ts';
+import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restateRecords/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import type { Clock, Random, Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
@@ -19,8 +19,7 @@ interface PrunerDeps {
   readonly reporter: Pick<Reporter, 'warn'>;
   /** The days of `repository.retention`. */
   readonly lockedDays: number | undefined;
-  /** Without it, no register set is deleted. */
-  readonly backups?: SetBackups;
+  readonly backups: SetBackups;
 }
 
 interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps {
@@ -33,8 +32,8 @@ interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps {
 
 export interface BaseSchedule {
   readonly everyMs: number;
-  /** The length of the time range that stays restorable. */
-  readonly keepMs: number;
+  /** Returns the length of the time range that stays restorable. */
+  readonly keepMs: (cluster: string) => Promise<number>;
 }
 
 const CHECK_MS = 250;
@@ -50,6 +49,8 @@ export class BaseKeeper {
   /** The newest base that the current history continues. */
   #newest: (Pick<BaseRef, 'id' | 'at'> & { readonly history: number }) | undefined;
   #mustReplace = false;
+  /** The retention that the last prune used. */
+  #keepMs = Infinity;
 
   constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
     this.#deps = deps;
@@ -63,7 +64,7 @@ export class BaseKeeper {
 
   /** The moments from this time on are retained. */
   get keepFrom(): number {
-    return this.#deps.clock.now() - this.#schedule.keepMs;
+    return this.#deps.clock.now() - this.#keepMs;
   }
 
   /** Takes a base at once, unless there is a later one than the unusable base of this time. */
@@ -113,7 +114,10 @@ export class BaseKeeper {
     if (base !== undefined) this.#newest = { history: history.number, id: base.id, at: base.at };
     if (base !== undefined) this.#mustReplace = false;
     alarms.clear(null, 'baseFailing', 'archiveGap');
-    const deleted = await this.#pruner.prune(archive, this.keepFrom);
+    const deleted = await this.#pruner.prune(archive.fingerprint, async (cluster) => {
+      this.#keepMs = await this.#schedule.keepMs(cluster);
+      return this.#keepMs;
+    });
     if (base !== undefined)
       emit({ event: 'base', id: base.id, at: base.at, history: history.number, deleted });
   }
@@ -149,15 +153,21 @@ export class Pruner {
     this.#deps = deps;
   }
 
-  /** Returns the number of deleted objects. */
-  async prune(archive: RecordArchive, keepFrom: number): Promise<number> {
+  /** Prunes a branch and those that it has replaced. Returns the number of deleted objects. */
+  async prune(fingerprint: bigint, readKeepMs: BaseSchedule['keepMs']): Promise<number> {
     const { clock, lockedDays, backups } = this.#deps;
-    const sets = backups && { backups, keep: SETS_KEPT, keepFrom };
     try {
-      const plan = await planArchivePrune(archive, { keepFrom, now: clock.now(), lockedDays, sets });
-      const deleted = await applyArchivePrune(archive, plan);
-      this.#warn(plan.skipped);
-      return deleted.length;
+      const keepMs = await readKeepMs(String(fingerprint));
+      const sets = { keep: SETS_KEPT, keepMs };
+      const plan = await planBranchesPrune(backups, fingerprint, {
+        keepMs,
+        sets,
+        now: clock.now(),
+        lockedDays,
+      });
+      const deleted = await applyBranchesPrune(plan);
+      this.#warn(plan.skipped[0]);
+      return deleted.flat().length;
     } catch (error) {
       if (!(error instanceof DrError) && !isPortError(error)) throw error;
       this.#warn(causeOf(error));

@@ -1,6 +1,6 @@
 import type { Cli, Clusters, Endpoints, Files, Servers } from '../../../cli/app.ts';
 import { type Options, usageError } from '../../../cli/options.ts';
-import { sumBy } from '../../../core/compare.ts';
+import { omitUndefined, sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
 import { backupDeps, setBackupDeps } from '../../../engines/backups.ts';
@@ -8,9 +8,9 @@ import type { AnyConnection, Connection, RestateConnection } from '../../../engi
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { ownRepository, readRequirements } from '../../../engines/native/ownRepository.ts';
 import { openPoints, ownClusterKey } from '../../../engines/restorePoints.ts';
+import { FollowerRetention } from '../../../engines/retention.ts';
 import type { Repository, RepositoryGuarantees } from '../../../repository/Repository.ts';
 import { SetBackups } from '../../../repository/registerSets.ts';
-import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import { silentReporter } from '../../../system/ports.ts';
 import { openWebhook } from '../../assess/webhook.ts';
 import { createPoint } from '../../restore-point/create.ts';
@@ -23,6 +23,7 @@ import { RestateInspector } from './checks/RestateInspector.ts';
 import { createChecks, parseCheckOptions } from './checks/start.ts';
 import { formatEvent } from './eventText.ts';
 import { type BackupFollower, Follower, type FollowStatus } from './follow.ts';
+import { followLocks } from './locks.ts';
 import type { Alarms } from './log.ts';
 import { listMetrics } from './metrics.ts';
 import { PointKeeper } from './points.ts';
@@ -46,13 +47,14 @@ export async function follow(app: BackupApp, connection: AnyConnection, options:
     app.out.line(event, formatEvent(event));
     if (event.event === 'alarm' || event.event === 'cleared') webhook({ ...event, code: event.kind });
   };
+  const retention = openRetention(app, connection, options);
   const begun =
     connection.engine === 'restate'
-      ? await beginRestate(app, connection, { options, emit })
-      : await beginNative(app, connection, { options, emit });
+      ? await beginRestate(app, connection, { options, emit, retention })
+      : await beginNative(app, connection, { options, emit, retention });
   if (begun === undefined) return EXIT.interrupted;
   const { follower, repositoryId, repository } = begun;
-  const keeper = createKeeper(app, connection, { options, emit, alarms: follower.alarms });
+  const keeper = createKeeper(app, connection, { options, emit, retention, alarms: follower.alarms });
   const parts = { connection, follower, counted: begun.counted, inspector: begun.inspect(keeper), emit };
   const checks = createChecks(app, parts, checkOptions);
   const metrics = await serveMetrics(app, options, () => ({ ...follower.status(), ...checks.status() }));
@@ -62,6 +64,7 @@ export async function follow(app: BackupApp, connection: AnyConnection, options:
     follower.run(app.signal, heartbeat(app, options.text('heartbeatUrl'), follower)),
     keeper?.run(app.signal),
     checks.run(app.signal),
+    followLocks(connection, { clock: app.clock, alarms: follower.alarms }, app.signal),
   ]);
   return lastWord(follower, emit);
 }
@@ -78,6 +81,7 @@ interface Begun {
 interface Asked {
   readonly options: Options;
   readonly emit: (event: FollowEvent) => void;
+  readonly retention: FollowerRetention;
 }
 
 async function beginNative(
@@ -114,7 +118,7 @@ async function beginNative(
 async function beginRestate(
   { signal, version }: BackupApp,
   connection: RestateConnection,
-  { options, emit }: Asked,
+  { options, emit, retention }: Asked,
 ): Promise<Begun | undefined> {
   const deps = setBackupDeps(connection);
   const { repository } = deps.backups;
@@ -131,7 +135,7 @@ async function beginRestate(
   const cachedVersions = (): string | undefined => (hasInterval ? undefined : data?.records.cachedVersions);
   const registers = new SetFollower({ ...deps, backups, clock, checkMs, emit, cachedVersions }, guarantees);
   const data: DataTasks | undefined = options.flag('data')
-    ? withRecords(registers, connection, version, { options, emit, intact: damage.intact })
+    ? withRecords(registers, connection, version, { options, emit, retention, intact: damage.intact })
     : undefined;
   return {
     follower: data === undefined ? registers : new DataFollower({ registers, ...data }),
@@ -152,7 +156,7 @@ function withRecords(
   registers: SetFollower,
   connection: RestateConnection,
   version: string,
-  { options, emit, intact }: Asked & { readonly intact: Repository },
+  { options, emit, retention, intact }: Asked & { readonly intact: Repository },
 ): DataTasks {
   const deps = recordBackupDeps(connection, version);
   const { alarms } = registers;
@@ -162,7 +166,7 @@ function withRecords(
     // Each restore point includes a base. If points are scheduled, a separate base is needed only if a point's base is
     // late or unusable.
     everyMs: pointsEveryMs === undefined ? BASE_EVERY_MS : 1.5 * pointsEveryMs,
-    keepMs: options.duration('keepPointsFor') ?? POINTS.keepMs,
+    keepMs: async (cluster: string) => (await retention.read(cluster)).keepMs,
   };
   const reporter = { ...silentReporter, warn: (message: string) => deps.reporter.warn(message) };
   const { backups } = setBackupDeps(connection);
@@ -174,13 +178,32 @@ function withRecords(
   return { records, bases };
 }
 
-const POINTS = { keep: 100, keepMs: 86_400_000 } as const;
+function openRetention(
+  { clock, reporter }: BackupApp,
+  connection: AnyConnection,
+  options: Options,
+): FollowerRetention {
+  return new FollowerRetention(
+    {
+      repository: openPoints(connection).repository,
+      backups: connection.engine === 'restate' ? connection.backups : undefined,
+      clock,
+      reporter,
+      lockedDays: connection.config.repository?.retention?.days,
+      pointsEveryMs: options.duration('restorePoints'),
+    },
+    omitUndefined({
+      keepPoints: options.count('keepPoints', 1),
+      keepPointsForMs: options.duration('keepPointsFor'),
+    }),
+  );
+}
 
 /** `--restore-points`: creates restore points of the whole cluster at intervals, in addition to the chain snapshots. */
 function createKeeper(
   app: BackupApp,
   connection: AnyConnection,
-  { options, emit, alarms }: Asked & { readonly alarms: Alarms },
+  { options, emit, retention, alarms }: Asked & { readonly alarms: Alarms },
 ): PointKeeper | undefined {
   const everyMs = options.duration('restorePoints');
   const keep = options.count('keepPoints', 1);
@@ -192,18 +215,20 @@ function createKeeper(
   }
   const key = ownClusterKey(connection);
   const points = openPoints(connection);
-  const pruner = new Pruner({
-    clock: app.clock,
-    reporter: app.reporter,
-    lockedDays: connection.config.repository?.retention?.days,
-  });
+  const pruner =
+    connection.engine === 'restate' &&
+    new Pruner({
+      clock: app.clock,
+      reporter: app.reporter,
+      lockedDays: connection.config.repository?.retention?.days,
+      backups: setBackupDeps(connection).backups,
+    });
   // Keep every restorable moment, because another follower may be configured to retain a longer time range.
-  const pruneData = (cluster: string): Promise<number> =>
-    pruner.prune(new RecordArchive(points.repository, BigInt(cluster)), 0);
+  const pruneData = pruner && ((cluster: string) => pruner.prune(BigInt(cluster), async () => Infinity));
   return new PointKeeper(
     {
       points,
-      ...(connection.engine === 'restate' && { pruneData }),
+      ...(pruneData && { pruneData }),
       clock: app.clock,
       reporter: app.reporter,
       alarms,
@@ -211,7 +236,7 @@ function createKeeper(
       ...(key !== undefined && { cluster: key }),
       make: () => createPoint(app, connection),
     },
-    { everyMs, keep: keep ?? POINTS.keep, keepMs: keepMs ?? POINTS.keepMs },
+    { everyMs, limits: (cluster) => retention.read(cluster) },
   );
 }
 

@@ -1,4 +1,6 @@
-import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
+import { causeOf, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import type { Limits } from '../../../engines/retention.ts';
+import { findRetentionClock } from '../../../repository/retentionPolicy.ts';
 import type { PointRef, RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { PointCreated } from '../../restore-point/results.ts';
@@ -7,10 +9,8 @@ import { type FollowEvent, rest } from './status.ts';
 
 interface KeeperOptions {
   readonly everyMs: number;
-  /** The number of newest points to keep. */
-  readonly keep: number;
-  /** Other points are also kept until they are older than this. */
-  readonly keepMs: number;
+  /** The newest `keep` points are kept. Other points are also kept until they are older than `keepMs`. */
+  readonly limits: (cluster: string) => Promise<Limits>;
 }
 
 interface KeeperDeps {
@@ -55,8 +55,10 @@ export class PointKeeper {
 
   /** When told to stop, resolves after the point that is being created. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#deps;
-    const { everyMs } = this.#options;
+    const { clock, cluster } = this.#deps;
+    const { everyMs, limits } = this.#options;
+    // The options are stored at once, because the first point may be hours away. A failure is reported by the first prune.
+    if (cluster !== undefined) await ignorePortError(() => limits(cluster));
     let due = await this.#firstDue();
     signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
     while (!signal.aborted) {
@@ -102,12 +104,15 @@ export class PointKeeper {
     const { points, reporter } = this.#deps;
     const deleted: string[] = [];
     try {
-      const old = await this.#old(newest);
+      const all = await points.list();
+      const cluster = all.find(({ id }) => id === newest)?.cluster;
+      if (cluster === undefined) return [];
+      const old = await this.#old(all, cluster);
       for (const ref of old) {
         await points.remove(ref);
         deleted.push(ref.id);
       }
-      if (old[0] !== undefined) await this.#deps.pruneData?.(old[0].cluster);
+      if (old.length > 0) await this.#deps.pruneData?.(cluster);
       this.#saidThatTheyStay = false;
     } catch (error) {
       if (!(error instanceof DrError) && !isPortError(error)) throw error;
@@ -118,19 +123,19 @@ export class PointKeeper {
     return deleted;
   }
 
-  async #old(newest: string): Promise<PointRef[]> {
+  async #old(all: readonly PointRef[], cluster: string): Promise<PointRef[]> {
     const { points, clock } = this.#deps;
-    const all = await points.list();
-    const cluster = all.find(({ id }) => id === newest)?.cluster;
-    const own = all.filter((ref) => ref.cluster === cluster);
-    return prunablePoints(own, { ...this.#options, now: clock.now() });
+    const limits = await this.#options.limits(cluster);
+    const own = all.filter((ref) => limits.clusters.includes(ref.cluster));
+    const now = await findRetentionClock(points.repository, own, clock.now());
+    return prunablePoints(own, { ...limits, now });
   }
 }
 
 /** `refs` must be sorted oldest first. A named point was created deliberately, so it is never pruned. Pure. */
 export function prunablePoints(
   refs: readonly PointRef[],
-  { keep, keepMs, now }: Pick<KeeperOptions, 'keep' | 'keepMs'> & { readonly now: number },
+  { keep, keepMs, now }: Pick<Limits, 'keep' | 'keepMs'> & { readonly now: number },
 ): PointRef[] {
   const unnamed = refs.filter(({ name }) => name === undefined);
   return unnamed.slice(0, Math.max(0, unnamed.length - keep)).filter(({ at }) => at < now - keepMs);

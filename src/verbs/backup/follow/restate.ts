@@ -23,6 +23,7 @@ const UNCACHED_CHECK_MS = 4_000;
 
 /** The alarms that concurrent tasks raise. They do not trigger another backup of the registers. */
 const OF_OTHER_TASKS: readonly AlarmKind[] = [
+  'lockFailing',
   'restorePointFailing',
   'archiveGap',
   'archiveBehind',

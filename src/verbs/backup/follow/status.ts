@@ -111,6 +111,8 @@ export const ALARM_KINDS = [
   'verifyFailing',
   /** The last test restore failed. */
   'testRestoreFailing',
+  /** The Object Lock of an object that the newest backup needs cannot be extended. */
+  'lockFailing',
 ] as const;
 export type AlarmKind = (typeof ALARM_KINDS)[number];
 

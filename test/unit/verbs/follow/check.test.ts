@@ -72,7 +72,8 @@ test("a failed restore point appears as an alarm in the follower's metrics", asy
     throw new PortError('unavailable', { subject: 'put', message: 'no bucket' });
   };
   const parts = { points, clock, reporter, emit, make, alarms: follower.alarms };
-  await new PointKeeper(parts, { everyMs: 60_000, keep: 1, keepMs: 0 }).run(stop.signal);
+  const limits = async () => ({ keep: 1, keepMs: 0, clusters: [] });
+  await new PointKeeper(parts, { everyMs: 60_000, limits }).run(stop.signal);
   const alarms = listMetrics(follower.status(), clock.now()).find(({ name }) => name === 'vlog_dr_alarms');
   expect(alarms?.samples).toContainEqual({ labels: { kind: 'restorePointFailing' }, value: 1 });
 });

@@ -61,7 +61,8 @@ function keeperIn(
     alarms: new Alarms(emit),
     reporter: { warn: (message: string) => void warnings.push(message) },
   };
-  const keeper = () => new PointKeeper(deps, { everyMs: 15 * MINUTE, keep: 2, keepMs: 0 });
+  const limits = async () => ({ keep: 2, keepMs: 0, clusters: [CLUSTER_ID] });
+  const keeper = () => new PointKeeper(deps, { everyMs: 15 * MINUTE, limits });
   return { keeper, clock, points, events, warnings, calls, write, stop: stop.signal };
 }
 

@@ -1,0 +1,14 @@
+import { type LockScope, lockNewestMoment } from '../repository/restateRecords/locks.ts';
+import { lockNewestBackup } from '../repository/snapshots/locks.ts';
+import { dataDeps, setBackupDeps } from './backups.ts';
+import type { AnyConnection } from './connection.ts';
+import { takeSet } from './restate/backup.ts';
+
+/** Extends the locks of all objects that the cluster's newest backup needs. Without Object Lock, it does nothing. */
+export async function extendLocks(connection: AnyConnection, scope: LockScope = {}): Promise<void> {
+  if (connection.config.repository?.retention === undefined) return;
+  if (connection.engine === 'native') return await lockNewestBackup(dataDeps(connection).archive);
+  const { cluster, backups, expected } = setBackupDeps(connection);
+  const fingerprint = expected.fingerprint ?? (await takeSet(cluster, expected)).owner.fingerprint;
+  await lockNewestMoment(backups, fingerprint, scope);
+}

@@ -1,0 +1,180 @@
+import { omitUndefined } from '../core/compare.ts';
+import type { Repository } from '../repository/Repository.ts';
+import type { SetBackups } from '../repository/registerSets.ts';
+import { Bases } from '../repository/restateBases/Bases.ts';
+import { listAncestry } from '../repository/restateBases/branches.ts';
+import { listRetainedBranches } from '../repository/restateRecords/pruneBranches.ts';
+import { RecordArchive } from '../repository/restateRecords/RecordArchive.ts';
+import { findRestorable } from '../repository/restateRecords/restorable.ts';
+import {
+  isFingerprint,
+  type RetentionPolicy,
+  readRetention,
+  updateRetention,
+} from '../repository/retentionPolicy.ts';
+import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
+import { Semaphore } from '../system/concurrency.ts';
+import type { Clock, Reporter } from '../system/ports.ts';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+const DEFAULTS = { keepPoints: 100, keepPointsForMs: DAY_MS } as const;
+/** How late a follower with the default retention may delete a backup: one interval between bases, and a restart. */
+const LATE_MS = 2 * HOUR_MS;
+
+export type FollowerPolicy = Pick<RetentionPolicy, 'keepPoints' | 'keepPointsForMs'>;
+
+/** A limit is `Infinity` if it is unknown, so that nothing is deleted. */
+export interface Limits {
+  readonly keep: number;
+  readonly keepMs: number;
+  /** The clusters whose restore points count, as `clusterKey` names them. */
+  readonly clusters: readonly string[];
+}
+
+interface RetentionDeps {
+  readonly repository: Repository;
+  /** Present for a Restate cluster. */
+  readonly backups?: SetBackups | undefined;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly reporter: Pick<Reporter, 'note' | 'warn'>;
+  /** The days of `repository.retention`. */
+  readonly lockedDays?: number | undefined;
+  /** The interval of `--restore-points`. */
+  readonly pointsEveryMs?: number | undefined;
+}
+
+/**
+ * Decides how long a follower keeps backups. The retention is stored in the repository, so a follower that is started
+ * without options continues with the retention of the one before it.
+ */
+export class FollowerRetention {
+  readonly #deps: RetentionDeps;
+  readonly #options: FollowerPolicy;
+  /** The policy that this follower last used for each cluster. */
+  readonly #known = new Map<string, FollowerPolicy>();
+  readonly #turns = new Semaphore(1);
+
+  /** `options` holds the values that the operator gave explicitly. */
+  constructor(deps: RetentionDeps, options: FollowerPolicy) {
+    this.#deps = deps;
+    this.#options = options;
+  }
+
+  /** Reads the stored retention. The first call for a cluster also stores this follower's options. */
+  read(cluster: string): Promise<Limits> {
+    return this.#turns.take(async () => {
+      const { backups } = this.#deps;
+      const branches = backups && (await listRetainedBranches(backups, BigInt(cluster)));
+      const clusters = branches?.map(({ fingerprint }) => String(fingerprint)) ?? [cluster];
+      const { keepPoints = Infinity, keepPointsForMs = Infinity } = await this.#settle(cluster, clusters);
+      // Another follower may have stored a shorter retention since this one was started.
+      return {
+        keep: Math.max(keepPoints, this.#options.keepPoints ?? 0),
+        keepMs: Math.max(keepPointsForMs, this.#options.keepPointsForMs ?? 0),
+        clusters,
+      };
+    });
+  }
+
+  async #settle(cluster: string, clusters: readonly string[]): Promise<FollowerPolicy> {
+    const { repository, reporter } = this.#deps;
+    const owners = await listRetentionOwners(repository, cluster);
+    const stored = await readRetention(repository, owners);
+    const known = this.#known.get(cluster);
+    const asked = known === undefined ? this.#options : {};
+    // Only the first call chooses defaults. Later calls store the policy again if its object was lost or damaged.
+    const fallback =
+      known ??
+      (stored.damage === undefined
+        ? await this.#findSafeDefaults(clusters, { ...stored.policy, ...asked })
+        : {});
+    const policy = await updateRetention(repository, owners, (own) => ({ ...fallback, ...own, ...asked }));
+    const { keepPoints, keepPointsForMs } = policy;
+    this.#known.set(cluster, omitUndefined({ keepPoints, keepPointsForMs }));
+    if (known !== undefined) return policy;
+    if (stored.damage !== undefined)
+      reporter.warn(`Cannot read the stored retention ${stored.damage.key}. ${stored.damage.problem}`);
+    this.#announce(stored.policy, policy);
+    return policy;
+  }
+
+  /**
+   * Earlier releases did not store their retention. If the repository holds more than a default would have kept, the
+   * retention was longer, and that default is left out.
+   */
+  async #findSafeDefaults(clusters: readonly string[], given: FollowerPolicy): Promise<FollowerPolicy> {
+    const { repository, clock, lockedDays, pointsEveryMs = 0 } = this.#deps;
+    if (given.keepPoints !== undefined && given.keepPointsForMs !== undefined) return {};
+    const { keepPoints, keepPointsForMs } = { ...DEFAULTS, ...given };
+    const lockedMs = lockedDays === undefined ? 0 : (lockedDays + 1) * DAY_MS;
+    const expiry = clock.now() - Math.max(keepPointsForMs, lockedMs) - pointsEveryMs - LATE_MS;
+    const points = (await new RestorePoints(repository).list()).filter(
+      ({ cluster, name }) => clusters.includes(cluster) && name === undefined,
+    );
+    // A follower creates a point before it deletes the oldest, so one more than the limit may exist.
+    if (points.slice(0, -keepPoints - 1).some(({ at }) => at < expiry)) return {};
+    const hasOlderMoments = (await this.#findOldestMoment(clusters)) < expiry;
+    return hasOlderMoments ? { keepPoints: DEFAULTS.keepPoints } : DEFAULTS;
+  }
+
+  async #findOldestMoment(clusters: readonly string[]): Promise<number> {
+    const { repository, backups } = this.#deps;
+    let oldest = Infinity;
+    for (const fingerprint of backups === undefined ? [] : clusters.map(BigInt)) {
+      const { histories } = await new RecordArchive(repository, fingerprint).summarize();
+      const ranges = await findRestorable(new Bases(repository, fingerprint), histories);
+      oldest = Math.min(oldest, ...ranges.map(({ from }) => from));
+    }
+    return oldest;
+  }
+
+  #announce(before: FollowerPolicy, after: FollowerPolicy): void {
+    const { reporter, pointsEveryMs } = this.#deps;
+    const missing = [
+      ...(after.keepPointsForMs === undefined ? ['--keep-points-for'] : []),
+      ...(after.keepPoints === undefined && pointsEveryMs !== undefined ? ['--keep-points'] : []),
+    ];
+    const isShorter = (['keepPoints', 'keepPointsForMs'] as const).some(
+      (name) => (after[name] ?? Infinity) < (before[name] ?? 0),
+    );
+    if (missing.length > 0)
+      reporter.warn(
+        `The retention of the existing backups is unknown, and the default could delete some of them, so they are kept. Start the follower once with ${missing.join(' and ')} to store a retention.`,
+      );
+    else if (isShorter)
+      reporter.warn(
+        `The stored retention was shortened from ${describeRetention(before)} to ${describeRetention(after)}.`,
+      );
+    else reporter.note(`The stored retention is ${describeRetention(after)}.`);
+  }
+}
+
+/** Lists a cluster, followed by those whose retention it inherits if it has stored none. */
+export async function listRetentionOwners(
+  repository: Repository,
+  cluster: string,
+): Promise<[string, ...string[]]> {
+  const ancestry = isFingerprint(cluster) ? await listAncestry(repository, BigInt(cluster)) : [];
+  return [cluster, ...ancestry.slice(1).map(({ fingerprint }) => String(fingerprint))];
+}
+
+/** Formats a follower's retention as the options that set it. */
+export function describeRetention({ keepPoints, keepPointsForMs }: FollowerPolicy): string {
+  return [
+    ...(keepPointsForMs === undefined ? [] : [`--keep-points-for ${formatDuration(keepPointsForMs)}`]),
+    ...(keepPoints === undefined ? [] : [`--keep-points ${keepPoints}`]),
+  ].join(' ');
+}
+
+const UNITS = [
+  ['d', DAY_MS],
+  ['h', HOUR_MS],
+  ['m', 60_000],
+] as const;
+
+/** Uses the largest unit that divides the duration, so that the text is exact and options accept it. */
+export function formatDuration(ms: number): string {
+  const [unit, unitMs] = UNITS.find(([, length]) => ms % length === 0) ?? ['s', 1_000];
+  return `${ms / unitMs}${unit}`;
+}

@@ -1,0 +1,77 @@
+import { momentText } from '../../cli/text.ts';
+import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup.ts';
+import type { BranchReport } from '../../engines/restate/branchReport.ts';
+import { findOnlyTip, listFamily } from '../../repository/restateBases/branches.ts';
+import type { ArchiveProblem } from '../../repository/restateRecords/format.ts';
+import { listRetainedBranches } from '../../repository/restateRecords/pruneBranches.ts';
+import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
+
+export interface FoundBranch {
+  readonly fingerprint: bigint;
+  readonly report: BranchReport;
+  /** The damage to the branch's origin. */
+  readonly problems: readonly ArchiveProblem[];
+}
+
+/** The branch that the configuration names. If it names none, the repository must hold the history of one cluster. */
+export async function findCurrentBranch({ backups, expected }: SetBackupDeps): Promise<bigint> {
+  return expected.fingerprint ?? (await findOnlyTip(backups)) ?? (await theOnlyCluster(backups));
+}
+
+/** Finds every branch of the cluster's history. A branch comes after the one that it has replaced. */
+export async function findBranches({ backups }: SetBackupDeps, current: bigint): Promise<FoundBranch[]> {
+  const family = await listFamily(backups, current);
+  const retained = family.length === 1 ? family : await listRetainedBranches(backups, current);
+  const points = await new RestorePoints(backups.repository).list();
+  return family.map(({ fingerprint, origin, damage }) => {
+    const name = String(fingerprint);
+    const isRetained = retained.some((branch) => branch.fingerprint === fingerprint);
+    const earlier = isRetained ? 'replaced' : 'separate';
+    const report: BranchReport = {
+      fingerprint: name,
+      state: fingerprint === current ? 'current' : earlier,
+      ...(origin && {
+        origin: { replaces: origin.replaces, source: { ...origin.source }, restoredAt: origin.restoredAt },
+      }),
+      restorePoints: points.filter(({ cluster }) => cluster === name).length,
+    };
+    return { fingerprint, report, problems: damage ? [{ ...damage, state: 'damaged' }] : [] };
+  });
+}
+
+const STATES = {
+  current: 'CURRENT',
+  replaced: 'replaced by a restore',
+  separate: 'has its own configuration and retention',
+} as const;
+
+/** Prints each branch under a heading. A cluster that was never restored has one branch, which needs no heading. */
+export function branchesText<T extends BranchReport>(
+  branches: readonly T[],
+  describe: (branch: T) => readonly string[],
+): string[] {
+  if (branches.length === 1) return branches.flatMap(describe);
+  const current = branches.find(({ state }) => state === 'current');
+  const successor = branches.findLast(({ origin }) => origin?.replaces === current?.fingerprint);
+  return [
+    ...branches.flatMap((branch, index) => [
+      ...(index === 0 ? [] : ['']),
+      `Branch ${branch.fingerprint} (${STATES[branch.state]})`,
+      ...[...originText(branch), ...describe(branch)].map((text) => text.replace(/^/gm, '  ')),
+    ]),
+    ...(successor === undefined
+      ? []
+      : [
+          '',
+          `The configuration names branch ${current?.fingerprint}, from which a restore made branch ${successor.fingerprint}. If that restore replaced this cluster, set \`cluster.fingerprint\` to ${successor.fingerprint}.`,
+        ]),
+  ];
+}
+
+function originText({ origin }: BranchReport): string[] {
+  if (origin === undefined) return [];
+  const { source, restoredAt } = origin;
+  return [
+    `Began at ${momentText(restoredAt)}, with a restore of branch ${source.fingerprint} to ${momentText(source.at)}.`,
+  ];
+}
