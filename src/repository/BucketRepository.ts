@@ -5,6 +5,8 @@ import { systemClock } from '../system/machine.ts';
 import { retry } from '../system/retry.ts';
 import type { BucketAddress } from './bucketAddress.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
+import type { StoreCredentials } from './credentials.ts';
+import { type Attempt, TimedOut, withTimeout } from './progress.ts';
 import {
   assertRepositoryKey,
   type ObjectPart,
@@ -16,18 +18,11 @@ import {
 export interface BucketOptions {
   /** The address of the service, if it is not the default one. */
   readonly endpoint?: string;
+  readonly credentials?: StoreCredentials;
   /** How long a request may make no progress. */
   readonly requestTimeoutMs?: number;
   /** The timeout for the server's first response. */
   readonly firstAnswerMs?: number;
-}
-
-/** One attempt at a request. It is aborted after `timeoutMs` without progress. */
-export interface Attempt {
-  readonly signal: AbortSignal;
-  readonly timeoutMs: number;
-  /** Restarts the timeout. A download calls it for every chunk. */
-  progress(): void;
 }
 
 export interface ByteRange {
@@ -70,9 +65,11 @@ export interface BucketClient {
   describe(error: unknown): StoreFailure;
 }
 
-/** A request is tried this many times. While the server is throttling, it is retried until the schedule ends. */
+/** A request is tried this many times. While the server is throttling, it is retried for `THROTTLED_MS`. */
 const ATTEMPTS = 3;
-const SCHEDULE = { forMs: 10_000, everyMs: 200 } as const;
+const THROTTLED_MS = 10_000;
+/** There is no limit on the total time, because one attempt may take long while it makes progress. */
+const SCHEDULE = { forMs: Infinity, everyMs: 200 } as const;
 
 const PARTS_AT_A_TIME = 2;
 
@@ -218,8 +215,10 @@ export class BucketRepository implements Repository {
         throw failure;
       }
     };
+    const throttledUntil = systemClock.now() + THROTTLED_MS;
+    const isThrottled = () => (status === 429 || status === 503) && systemClock.now() <= throttledUntil;
     const isRetryable = (error: unknown) =>
-      isPortError(error) && error.isTransient && (attempts < ATTEMPTS || status === 429 || status === 503);
+      isPortError(error) && error.isTransient && (attempts < ATTEMPTS || isThrottled());
     try {
       return await retry(systemClock, SCHEDULE, once, isRetryable);
     } catch (error) {
@@ -244,36 +243,6 @@ export class BucketRepository implements Repository {
       throw new PortError(error instanceof TimedOut ? 'unavailable' : 'denied', { subject, message });
     }
   }
-}
-
-class TimedOut extends Error {}
-
-/** Rejects when the time is up, even if the SDK ignores the signal. */
-async function withTimeout<T>(timeoutMs: number, request: (attempt: Attempt) => Promise<T>): Promise<T> {
-  const controller = new AbortController();
-  let timer: NodeJS.Timeout | undefined;
-  const timedOut = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
-      reject(new TimedOut(`no response within ${timeoutMs} ms`));
-      controller.abort();
-    }, timeoutMs);
-  });
-  try {
-    const progress = () => void timer?.refresh();
-    return await Promise.race([timedOut, request({ signal: controller.signal, timeoutMs, progress })]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
-/** Reads a download to its end. Every chunk restarts the timeout, so only a stalled transfer fails. */
-export async function readBody(body: AsyncIterable<unknown>, { progress }: Attempt): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of body) {
-    chunks.push(chunk as Buffer);
-    progress();
-  }
-  return Buffer.concat(chunks);
 }
 
 function toBuffer(bytes: Uint8Array): Buffer {

@@ -8,17 +8,17 @@ import {
 import { messageOf, PortError } from '../core/errors.ts';
 import { errorCodes, isOverheard } from '../system/network.ts';
 import {
-  type Attempt,
   type BucketClient,
   type BucketOptions,
   BucketRepository,
   type ByteRange,
   type Page,
-  readBody,
   type Upload,
 } from './BucketRepository.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
 import type { StoreFailure } from './bucketFailures.ts';
+import { missingCredentials, selectEnvironment } from './credentials.ts';
+import { type Attempt, readChunks, streamUpload } from './progress.ts';
 import type { Repository } from './Repository.ts';
 
 /** `BucketRepository` does the retrying, because it must know whether an earlier attempt may have succeeded. */
@@ -27,7 +27,7 @@ const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
 /** Opens `az://container/prefix` without contacting the server. The account and credentials come from the environment. */
 export async function openAzureRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('az', url);
-  const { service, authenticate = async () => {} } = await connect(address.url, options.endpoint);
+  const { service, authenticate = async () => {} } = await connect(address.url, options);
   const client = new AzureClient(service.getContainerClient(address.bucket), authenticate);
   return new BucketRepository(client, address, options);
 }
@@ -35,9 +35,9 @@ export async function openAzureRepository(url: string, options: BucketOptions = 
 /** Accepts the variable names of both the Azure CLI and Restate, so that one environment serves all three. */
 async function connect(
   url: string,
-  configuredEndpoint: string | undefined,
+  { endpoint: configuredEndpoint, credentials }: BucketOptions,
 ): Promise<{ service: BlobServiceClient; authenticate?: () => Promise<void> }> {
-  const { env } = process;
+  const env = selectEnvironment(credentials);
   const refuse = (message: string) => new PortError('denied', { subject: `open ${url}`, message });
   const connectionString = env.AZURE_STORAGE_CONNECTION_STRING;
   if (connectionString && configuredEndpoint === undefined) {
@@ -50,7 +50,9 @@ async function connect(
   const namedAccount = env.AZURE_STORAGE_ACCOUNT_NAME || env.AZURE_STORAGE_ACCOUNT;
   const endpoint = configuredEndpoint ?? (namedAccount && `https://${namedAccount}.blob.core.windows.net`);
   if (!endpoint || !URL.canParse(endpoint))
-    throw refuse('the storage account is unknown. Set `endpoint` or AZURE_STORAGE_ACCOUNT_NAME');
+    throw refuse(
+      `the storage account is unknown. Set \`endpoint\` or ${credentials?.envPrefix ?? ''}AZURE_STORAGE_ACCOUNT_NAME`,
+    );
 
   const key =
     env.AZURE_STORAGE_ACCOUNT_KEY ||
@@ -67,8 +69,16 @@ async function connect(
   if (sas)
     return { service: new BlobServiceClient(`${endpoint}?${sas.replace(/^\?/, '')}`, undefined, PIPELINE) };
 
-  const { DefaultAzureCredential } = await import('@azure/identity');
-  const credential = new DefaultAzureCredential();
+  const { ClientSecretCredential, DefaultAzureCredential } = await import('@azure/identity');
+  const { AZURE_TENANT_ID: tenant, AZURE_CLIENT_ID: client, AZURE_CLIENT_SECRET: secret } = env;
+  const envPrefix = credentials?.envPrefix;
+  const principal =
+    envPrefix && tenant && client && secret ? new ClientSecretCredential(tenant, client, secret) : undefined;
+  if (envPrefix !== undefined && principal === undefined)
+    throw missingCredentials(url, envPrefix, [
+      'AZURE_STORAGE_ACCOUNT_KEY (or a SAS token or a service principal)',
+    ]);
+  const credential = principal ?? new DefaultAzureCredential();
   return {
     service: new BlobServiceClient(endpoint, credential, PIPELINE),
     authenticate: async () => void (await credential.getToken('https://storage.azure.com/.default')),
@@ -107,11 +117,11 @@ class AzureClient implements BucketClient {
     return this.#upload(name, bytes, attempt, {});
   }
 
-  async stagePart(upload: Upload, index: number, bytes: Buffer, { signal }: Attempt): Promise<void> {
+  async stagePart(upload: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
     await this.#container
       .getBlockBlobClient(upload.name)
-      .stageBlock(blockId(upload, index), bytes, bytes.length, {
-        abortSignal: signal,
+      .stageBlock(blockId(upload, index), () => streamUpload([bytes], attempt), bytes.length, {
+        abortSignal: attempt.signal,
         transactionalContentMD5: createHash('md5').update(bytes).digest(),
       });
   }
@@ -127,13 +137,15 @@ class AzureClient implements BucketClient {
         .getBlobClient(name)
         .download(range?.from, range?.length, { abortSignal: attempt.signal, maxRetryRequests: 0 });
       if (body === undefined) throw new Error('the response has no body');
-      return await readBody(body, attempt);
+      return Buffer.concat(await readChunks(body, attempt));
     });
   }
 
-  async list(prefix: string, token: string | undefined, { signal }: Attempt): Promise<Page> {
+  async list(prefix: string, token: string | undefined, { signal, progress }: Attempt): Promise<Page> {
+    // A page can have several megabytes. The SDK passes `requestOptions` on to its HTTP client.
+    const options = { prefix, abortSignal: signal, requestOptions: { onDownloadProgress: () => progress() } };
     const pages = this.#container
-      .listBlobsFlat({ prefix, abortSignal: signal })
+      .listBlobsFlat(options)
       .byPage(token === undefined ? {} : { continuationToken: token });
     for await (const { segment, continuationToken } of pages)
       return { names: segment.blobItems.map(({ name }) => name), next: continuationToken || undefined };
@@ -174,14 +186,16 @@ class AzureClient implements BucketClient {
   async #upload(
     name: string,
     bytes: Buffer,
-    { signal }: Attempt,
+    attempt: Attempt,
     conditions: BlobRequestConditions,
   ): Promise<void> {
-    await this.#container.getBlockBlobClient(name).upload(bytes, bytes.length, {
-      abortSignal: signal,
-      conditions,
-      blobHTTPHeaders: { blobContentMD5: createHash('md5').update(bytes).digest() },
-    });
+    await this.#container
+      .getBlockBlobClient(name)
+      .upload(() => streamUpload([bytes], attempt), bytes.length, {
+        abortSignal: attempt.signal,
+        conditions,
+        blobHTTPHeaders: { blobContentMD5: createHash('md5').update(bytes).digest() },
+      });
   }
 
   async #unlessMissing<T>(request: () => Promise<T>): Promise<T | undefined> {

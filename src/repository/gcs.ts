@@ -1,30 +1,33 @@
-import { createHash } from 'node:crypto';
-import { type Bucket, type LifecycleRule, type SaveOptions, Storage } from '@google-cloud/storage';
+import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
 import { messageOf } from '../core/errors.ts';
 import { errorCodes, isOverheard } from '../system/network.ts';
 import {
-  type Attempt,
   type BucketClient,
   type BucketOptions,
   BucketRepository,
   type ByteRange,
   type Page,
-  readBody,
   type Upload,
 } from './BucketRepository.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
+import { missingCredentials, selectEnvironment } from './credentials.ts';
+import { uploadToGcs } from './gcsUpload.ts';
+import { type Attempt, readChunks } from './progress.ts';
 import type { Repository } from './Repository.ts';
 
 /** Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials. */
 export async function openGcsRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('gs', url);
-  return new BucketRepository(new GcsClient(address.bucket, options.endpoint), address, options);
+  const envPrefix = options.credentials?.envPrefix;
+  if (envPrefix !== undefined && !selectEnvironment(options.credentials).GOOGLE_APPLICATION_CREDENTIALS)
+    throw missingCredentials(address.url, envPrefix, ['GOOGLE_APPLICATION_CREDENTIALS']);
+  return new BucketRepository(new GcsClient(address.bucket, options), address, options);
 }
 
 /** Throws `PortError` if the rules cannot be read, which needs the permission `storage.buckets.get`. */
 export async function readGcsLifecycle(bucket: string, options: BucketOptions): Promise<LifecycleRule[]> {
-  return await new GcsClient(bucket, options.endpoint).readLifecycle(options.requestTimeoutMs ?? 30_000);
+  return await new GcsClient(bucket, options).readLifecycle(options.requestTimeoutMs ?? 30_000);
 }
 
 const MAX_SOURCES = 32;
@@ -34,8 +37,9 @@ class GcsClient implements BucketClient {
   readonly #bucketName: string;
   readonly #isAnonymous: boolean;
 
-  constructor(bucketName: string, endpoint: string | undefined) {
-    const { GOOGLE_APPLICATION_CREDENTIALS: credentials, STORAGE_EMULATOR_HOST: emulator } = process.env;
+  constructor(bucketName: string, { endpoint, credentials: own }: BucketOptions) {
+    const credentials = selectEnvironment(own).GOOGLE_APPLICATION_CREDENTIALS;
+    const emulator = process.env.STORAGE_EMULATOR_HOST;
     // A plain HTTP endpoint is an emulator, which needs no token. It gets one only on loopback, and only if credentials
     // are set explicitly.
     this.#isAnonymous =
@@ -44,6 +48,7 @@ class GcsClient implements BucketClient {
     this.#bucketName = bucketName;
     this.#storage = new Storage({
       ...(endpoint !== undefined && { apiEndpoint: endpoint }),
+      ...(own?.envPrefix !== undefined && credentials !== undefined && { keyFilename: credentials }),
       useAuthWithCustomEndpoint: !this.#isAnonymous,
       retryOptions: { autoRetry: false },
     });
@@ -55,8 +60,7 @@ class GcsClient implements BucketClient {
 
   async create(name: string, bytes: Buffer, attempt: Attempt): Promise<'created' | 'exists'> {
     try {
-      // Generation 0 matches only if there is no live object with this name.
-      await this.#save(name, bytes, attempt, { preconditionOpts: { ifGenerationMatch: 0 } });
+      await this.#save(name, bytes, attempt, { ifAbsent: true });
       return 'created';
     } catch (error) {
       if (this.describe(error).status === 412) return 'exists';
@@ -65,7 +69,7 @@ class GcsClient implements BucketClient {
   }
 
   replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
-    return this.#save(name, bytes, attempt, {});
+    return this.#save(name, bytes, attempt, { ifAbsent: false });
   }
 
   stagePart({ temporary }: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
@@ -85,7 +89,7 @@ class GcsClient implements BucketClient {
   }
 
   read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined> {
-    return this.#unlessMissing(name, attempt, () => {
+    return this.#unlessMissing(name, attempt, async () => {
       // Callers check everything that they read against its own digest.
       const body = this.#bucket(attempt)
         .file(name)
@@ -101,7 +105,7 @@ class GcsClient implements BucketClient {
         if (attempt.signal.aborted) stop();
         else attempt.signal.addEventListener('abort', stop);
       });
-      return readBody(body, attempt);
+      return Buffer.concat(await readChunks(body, attempt));
     });
   }
 
@@ -148,15 +152,9 @@ class GcsClient implements BucketClient {
     };
   }
 
-  /**
-   * The server verifies the MD5 before it stores the object. The SDK's own validation is off, because it deletes the
-   * object afterwards, when a reader may already have seen it.
-   */
-  async #save(name: string, bytes: Buffer, attempt: Attempt, condition: SaveOptions): Promise<void> {
-    const md5Hash = createHash('md5').update(bytes).digest('base64');
-    const metadata = { contentType: 'application/octet-stream', cacheControl: 'no-store', md5Hash };
-    const options = { resumable: false, validation: false, metadata, ...condition };
-    await this.#bucket(attempt).file(name).save(bytes, options);
+  #save(name: string, bytes: Buffer, attempt: Attempt, { ifAbsent }: { ifAbsent: boolean }): Promise<void> {
+    const upload = { bucket: this.#bucketName, name, bytes, ifAbsent, isAnonymous: this.#isAnonymous };
+    return uploadToGcs(this.#storage, upload, attempt);
   }
 
   /** A missing bucket has the same status as a missing object. Unless the message is explicit, a listing decides. */

@@ -307,10 +307,10 @@ class S3Repository implements Repository {
   }
 }
 
-/** Opens `s3://bucket/prefix` without contacting the server. Credentials come from the SDK's default provider chain. */
+/** Opens `s3://bucket/prefix` without contacting the server. */
 export async function openS3Repository(url: string, options: S3Options = {}): Promise<S3Repository> {
   const location = parseBucketAddress('s3', url);
-  return new S3Repository(createS3Client(options), location, options);
+  return new S3Repository(createS3Client(location.url, options), location, options);
 }
 
 function isProbe(key: string): boolean {

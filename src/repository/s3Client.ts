@@ -1,7 +1,10 @@
 import { IncomingMessage } from 'node:http';
-import { S3Client } from '@aws-sdk/client-s3';
+import { Readable } from 'node:stream';
+import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
 import { errorCodes } from '../system/network.ts';
 import { type BucketOptions, SILENCE_MS } from './BucketRepository.ts';
+import { missingCredentials, selectEnvironment } from './credentials.ts';
+import { readChunks, SLICE_BYTES, streamUpload, withTimeout } from './progress.ts';
 
 export interface S3ClientOptions extends BucketOptions {
   readonly region?: string;
@@ -12,8 +15,8 @@ export interface S3ClientOptions extends BucketOptions {
 const ATTEMPTS = 3;
 const MEASURABLE_SKEW_MS = 60_000;
 
-/** Creates a client whose requests all end in bounded time. Credentials come from the SDK's default provider chain. */
-export function createS3Client(options: S3ClientOptions): S3Client {
+/** Creates a client whose requests fail if they make no progress. */
+export function createS3Client(url: string, options: S3ClientOptions): S3Client {
   const { endpoint, region, pathStyle = endpoint !== undefined } = options;
   const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000 } = options;
   // At every start, the SDK warns that it will need a newer Node in future. The lock file pins a version that runs
@@ -22,24 +25,32 @@ export function createS3Client(options: S3ClientOptions): S3Client {
   const client = new S3Client({
     ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
     ...(region === undefined ? {} : { region }),
+    ...selectCredentials(url, options),
     forcePathStyle: pathStyle,
     maxAttempts: ATTEMPTS,
     retryMode: 'standard',
     cacheMiddleware: true,
     // Callers check everything that they read against its own digest, so hashing it here as well would add nothing.
     responseChecksumValidation: 'WHEN_REQUIRED',
-    requestHandler: {
-      connectionTimeout: Math.min(requestTimeoutMs, 5_000),
-      requestTimeout: requestTimeoutMs,
-      throwOnRequestTimeout: true,
-    },
+    requestHandler: { connectionTimeout: Math.min(requestTimeoutMs, 5_000) },
   });
   // This middleware copies every request and response for a log that we do not use.
   client.middlewareStack.remove('loggerMiddleware');
   signByChecksum(client);
-  hurryFirst(client.config, Math.min(firstAnswerMs, requestTimeoutMs));
-  abortStalledBodies(client.config, requestTimeoutMs);
+  abortStalledRequests(client.config, requestTimeoutMs, Math.min(firstAnswerMs, requestTimeoutMs));
   return client;
+}
+
+/** Without `credentials`, the SDK's default provider chain applies. */
+function selectCredentials(url: string, { credentials }: S3ClientOptions): S3ClientConfig {
+  const { envPrefix, profile } = credentials ?? {};
+  if (envPrefix === undefined) return profile === undefined ? {} : { profile };
+  const env = selectEnvironment(credentials);
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = env;
+  if (!accessKeyId || !secretAccessKey)
+    throw missingCredentials(url, envPrefix, ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']);
+  const sessionToken = env.AWS_SESSION_TOKEN;
+  return { credentials: { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) } };
 }
 
 /** The store compares lock dates with its own clock. The SDK measures how far this machine's clock is from it. */
@@ -64,42 +75,52 @@ function signByChecksum({ middlewareStack }: S3Client): void {
 }
 
 /**
- * Gives the first request a single try with a short timeout. An unhealthy server may accept every connection and never
+ * Replaces the SDK's own timeout, which limits the total time of an upload and ends when the response headers arrive.
+ * The response is read here, so that the SDK also retries a download that stalls or breaks off.
+ *
+ * The first request gets a single try with a short timeout. An unhealthy server may accept every connection and never
  * respond, and the waits would add up: observing a cluster takes several requests, and the SDK retries each of them.
- * Once the server has responded, requests get the full timeout that large objects need.
  */
-function hurryFirst({ requestHandler }: S3Client['config'], firstAnswerMs: number): void {
+function abortStalledRequests(
+  { requestHandler }: S3Client['config'],
+  idleMs: number,
+  firstAnswerMs: number,
+): void {
   const handle = requestHandler.handle.bind(requestHandler);
   let hasAnswered = false;
   let silentUntil = 0;
+  const send: typeof handle = (request, options) =>
+    withTimeout(hasAnswered ? idleMs : firstAnswerMs, (attempt) => {
+      const { body } = request as { readonly body: unknown };
+      const isLarge = Buffer.isBuffer(body) && body.length > SLICE_BYTES;
+      const sent = isLarge ? { ...request, body: streamUpload([body], attempt) } : request;
+      return handle(sent, { ...options, abortSignal: attempt.signal });
+    });
   requestHandler.handle = async (request, options) => {
-    if (hasAnswered) return await handle(request, options);
-    if (Date.now() < silentUntil) throw new Error(`no response within ${firstAnswerMs} ms`);
-    try {
-      const answer = await handle(request, { ...options, requestTimeout: firstAnswerMs });
-      hasAnswered = true;
-      return answer;
-    } catch (error) {
-      // The SDK also reports a connection that the server closed as a `TimeoutError`.
-      const isReset = errorCodes(error).some((code) => code === 'ECONNRESET' || code === 'EPIPE');
-      if (error instanceof Error && error.name === 'TimeoutError' && !isReset)
-        silentUntil = Date.now() + SILENCE_MS;
+    if (!hasAnswered && Date.now() < silentUntil) throw new Error(`no response within ${firstAnswerMs} ms`);
+    const answer = await send(request, options).catch((error: unknown) => {
+      if (!hasAnswered && isSilence(error)) silentUntil = Date.now() + SILENCE_MS;
       throw error;
-    }
+    });
+    hasAnswered = true;
+    const response = answer.response as { body: unknown };
+    if (response.body instanceof IncomingMessage) response.body = await download(response.body, idleMs);
+    return answer;
   };
 }
 
-/**
- * The SDK's timeouts end when the response headers arrive. This one limits the silence within the body, so a slow
- * download continues and a stalled one fails.
- */
-function abortStalledBodies({ requestHandler }: S3Client['config'], idleMs: number): void {
-  const handle = requestHandler.handle.bind(requestHandler);
-  requestHandler.handle = async (request, options) => {
-    const answer = await handle(request, options);
-    const { body } = answer.response as { readonly body: unknown };
-    if (body instanceof IncomingMessage && !body.complete)
-      body.setTimeout(idleMs, () => body.destroy(new Error(`the response stalled for ${idleMs} ms`)));
-    return answer;
-  };
+/** The SDK also reports a connection that the server closed as a `TimeoutError`. */
+function isSilence(error: unknown): boolean {
+  const isReset = errorCodes(error).some((code) => code === 'ECONNRESET' || code === 'EPIPE');
+  return error instanceof Error && error.name === 'TimeoutError' && !isReset;
+}
+
+async function download(body: IncomingMessage, idleMs: number): Promise<Readable> {
+  try {
+    const chunks = await withTimeout(idleMs, (attempt) => readChunks(body, attempt));
+    return Readable.from(chunks, { objectMode: false });
+  } catch (error) {
+    body.destroy();
+    throw error;
+  }
 }

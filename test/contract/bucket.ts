@@ -10,6 +10,7 @@ import { runCli } from '../support/cli.ts';
 import { type CloudService, type Fault, useEnvironment, withFaults } from '../support/cloud/service.ts';
 import { collect } from '../support/snapshots.ts';
 import { repositoryContract } from './repository.ts';
+import { slowLinkContract } from './slowLink.ts';
 
 const bytes = (text: string) => Buffer.from(text);
 const isWrite = ({ method }: IncomingMessage) => method === 'PUT' || method === 'POST';
@@ -37,7 +38,19 @@ export function bucketContract(name: string, service: () => CloudService): void 
     return { repository, another: () => open(url), stop: () => repository.close() };
   });
 
+  slowLinkContract(name, async () => ({ url: await newUrl(), endpoint: service().endpoint }));
+
   describe(`a bucket in ${name}`, () => {
+    test('a store with a prefix uses its own credentials, and never the default ones', async () => {
+      const url = await newUrl();
+      const credentials = { envPrefix: 'OTHER_' };
+      await expect(open(url, { credentials })).rejects.toThrow('OTHER_');
+      for (const [name, value] of Object.entries(service().env)) vi.stubEnv(`OTHER_${name}`, value);
+      useEnvironment(service().wrongEnv);
+      expect(await (await open(url, { credentials })).putIfAbsent('k', bytes('x'))).toBe('created');
+      await expect((await open(url)).get('k')).rejects.toMatchObject({ failure: 'denied' });
+    });
+
     test('reports a missing bucket as not found, not as empty', async () => {
       const repository = await open(`${service().scheme}://no-such-bucket`);
       for (const call of [

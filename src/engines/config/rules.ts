@@ -104,6 +104,13 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
     config.driver === 'restate'
       ? addressProblems('partitionSnapshots.url', config.partitionSnapshots?.url)
       : [],
+  credentialsFitTheirStore: (config) => [
+    ...credentialProblems('repository', config.repository),
+    ...credentialProblems(
+      'partitionSnapshots',
+      config.driver === 'restate' ? config.partitionSnapshots : undefined,
+    ),
+  ],
   onlyS3EncryptsAndRetains: ({ repository }) =>
     repository === undefined || repositoryScheme(repository.url) === 's3'
       ? []
@@ -132,6 +139,16 @@ function addressProblems(path: string, url: string | undefined): ConfigProblem[]
       url,
     );
   return url === undefined || repositoryScheme(url) !== undefined ? [] : problem(path, REPOSITORY_FORMS, url);
+}
+
+function credentialProblems(path: string, store: Config['repository']): ConfigProblem[] {
+  const { envPrefix, profile } = store?.credentials ?? {};
+  if (store === undefined || profile === undefined) return [];
+  if (envPrefix !== undefined)
+    return [{ path: `${path}.credentials`, expected: 'either envPrefix or profile', received: 'both' }];
+  return repositoryScheme(store.url) === 's3'
+    ? []
+    : problem(`${path}.credentials.profile`, 'an s3:// address', store.url);
 }
 
 function atMost(path: string, value: number, limit: number, limitText: string): ConfigProblem[] {

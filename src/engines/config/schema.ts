@@ -181,6 +181,26 @@ const repositorySchema = z.strictObject({
     .describe(
       'Whether to put the bucket in the path instead of the host name. Default: true if `endpoint` is set.',
     ),
+  credentials: z
+    .strictObject({
+      envPrefix: z
+        .string()
+        .regex(
+          /^[A-Za-z][A-Za-z0-9_]{0,62}_$/,
+          'expected the beginning of a variable name, such as SNAPSHOTS_',
+        )
+        .exactOptional()
+        .describe(
+          'Read the credentials from the usual environment variables with this prefix, such as `SNAPSHOTS_AWS_ACCESS_KEY_ID`.',
+        ),
+      profile: z
+        .string()
+        .min(1)
+        .exactOptional()
+        .describe('For S3: use this profile of the AWS configuration.'),
+    })
+    .exactOptional()
+    .describe("Where this store's credentials come from. Default: the provider's usual sources."),
   encryption: z
     .strictObject({
       algorithm: z.enum(['AES256', 'aws:kms']),
@@ -457,7 +477,7 @@ export const restateConfigSchema = z.strictObject({
     .describe('How the nodes are stopped and started. Default: print the commands for systemd.'),
   repository: repositorySchema.exactOptional().describe('The backup repository.'),
   partitionSnapshots: repositorySchema
-    .pick({ url: true, endpoint: true, region: true, pathStyle: true })
+    .pick({ url: true, endpoint: true, region: true, pathStyle: true, credentials: true })
     .exactOptional()
     .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
   timeouts: timeoutsSchema.pick({ requestMs: true }).exactOptional().describe('Timeouts in milliseconds.'),

@@ -20,3 +20,12 @@ test('reports an unreadable credentials file as denied', async () => {
     message: expect.stringContaining('/no/such/credentials.json'),
   });
 });
+
+test('uploads without a token to an emulator, and reports its refusal', async () => {
+  vi.stubEnv('GOOGLE_APPLICATION_CREDENTIALS', '');
+  const repository = await openBackend({ url: `gs://${await gcs.newBucket()}`, endpoint: gcs.endpoint });
+  await expect(repository.put('k', Buffer.from('x'))).rejects.toMatchObject({
+    failure: 'denied',
+    message: expect.stringContaining('authError (401): Invalid Credentials'),
+  });
+});

@@ -6,6 +6,7 @@ import { recoveryId } from '../../../src/core/ids.ts';
 import { openS3Repository, type S3Options } from '../../../src/repository/s3.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { repositoryContract } from '../../contract/repository.ts';
+import { slowLinkContract } from '../../contract/slowLink.ts';
 import { aChain, chainVersions } from '../../support/chains.ts';
 import { describeWith } from '../../support/programs.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';
@@ -38,6 +39,12 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     const repository = await openS3Repository(url, options);
     return { repository, another: () => openS3Repository(url, options), stop: () => repository.close() };
   });
+
+  slowLinkContract('S3', async () => ({
+    ...options,
+    endpoint: s3.endpoint,
+    url: `s3://${await s3.newBucket()}`,
+  }));
 
   // In a versioned bucket, Ceph 20 checks the condition and writes in two separate steps, so 20 concurrent writers all
   // win.

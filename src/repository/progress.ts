@@ -1,0 +1,76 @@
+import { Readable } from 'node:stream';
+
+/** One attempt at a request. It is aborted after `timeoutMs` without progress. */
+export interface Attempt {
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
+  /** Restarts the timeout. The next progress is due within `withinMs`, by default `timeoutMs`. */
+  progress(withinMs?: number): void;
+}
+
+/** Its name makes the AWS SDK retry the request. */
+export class TimedOut extends Error {
+  override readonly name = 'TimeoutError';
+}
+
+/** Rejects when the request has made no progress for `timeoutMs`, even if the SDK ignores the signal. */
+export async function withTimeout<T>(
+  timeoutMs: number,
+  request: (attempt: Attempt) => Promise<T>,
+): Promise<T> {
+  const controller = new AbortController();
+  let timer: NodeJS.Timeout | undefined;
+  let isOver = false;
+  try {
+    return await new Promise<T>((resolve, reject) => {
+      const progress = (withinMs = timeoutMs): void => {
+        clearTimeout(timer);
+        if (isOver) return;
+        timer = setTimeout(() => {
+          reject(new TimedOut(`no response within ${withinMs} ms`));
+          controller.abort();
+        }, withinMs);
+      };
+      progress();
+      request({ signal: controller.signal, timeoutMs, progress }).then(resolve, reject);
+    });
+  } finally {
+    isOver = true;
+    clearTimeout(timer);
+  }
+}
+
+/** Reads a download to its end. Every chunk restarts the timeout, so only a stalled transfer fails. */
+export async function readChunks(body: AsyncIterable<unknown>, { progress }: Attempt): Promise<Buffer[]> {
+  const chunks: Buffer[] = [];
+  for await (const chunk of body) {
+    chunks.push(chunk as Buffer);
+    progress();
+  }
+  return chunks;
+}
+
+/** An upload of at most this size is sent in one piece. */
+export const SLICE_BYTES: number = 128 * 1024;
+
+/**
+ * The operating system and proxies accept this much of an upload before the server has received any of it, and give no
+ * sign of progress while they pass it on. They get one more timeout for each `BYTES_PER_TIMEOUT` that they may hold.
+ */
+const BUFFERED_BYTES = 8 * 1024 * 1024;
+const BYTES_PER_TIMEOUT = 2 * 1024 * 1024;
+
+/** Returns an upload as a stream that restarts the timeout whenever the connection has accepted another slice. */
+export function streamUpload(pieces: readonly Buffer[], { progress, timeoutMs }: Attempt): Readable {
+  function* slices(): Iterable<Buffer> {
+    let sent = 0;
+    for (const bytes of pieces)
+      for (let from = 0; from < bytes.length; from += SLICE_BYTES) {
+        const slice = bytes.subarray(from, from + SLICE_BYTES);
+        sent += slice.length;
+        progress(timeoutMs * (1 + Math.floor(Math.min(sent, BUFFERED_BYTES) / BYTES_PER_TIMEOUT)));
+        yield slice;
+      }
+  }
+  return Readable.from(slices(), { objectMode: false });
+}
