@@ -1,11 +1,9 @@
 import { omitUndefined } from '../core/compare.ts';
 import type { Repository } from '../repository/Repository.ts';
 import type { SetBackups } from '../repository/registerSets.ts';
-import { Bases } from '../repository/restateBases/Bases.ts';
 import { listAncestry } from '../repository/restateBases/branches.ts';
 import { listRetainedBranches } from '../repository/restateRecords/pruneBranches.ts';
 import { RecordArchive } from '../repository/restateRecords/RecordArchive.ts';
-import { findRestorable } from '../repository/restateRecords/restorable.ts';
 import {
   isFingerprint,
   type RetentionPolicy,
@@ -15,6 +13,7 @@ import {
 import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
 import { Semaphore } from '../system/concurrency.ts';
 import type { Clock, Reporter } from '../system/ports.ts';
+import { describeArchive } from './restate/archive/summary.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -114,7 +113,8 @@ export class FollowerRetention {
     );
     // A follower creates a point before it deletes the oldest, so one more than the limit may exist.
     if (points.slice(0, -keepPoints - 1).some(({ at }) => at < expiry)) return {};
-    const hasOlderMoments = (await this.#findOldestMoment(clusters)) < expiry;
+    const hasOlderMoments =
+      given.keepPointsForMs === undefined && (await this.#findOldestMoment(clusters)) < expiry;
     return hasOlderMoments ? { keepPoints: DEFAULTS.keepPoints } : DEFAULTS;
   }
 
@@ -122,9 +122,8 @@ export class FollowerRetention {
     const { repository, backups } = this.#deps;
     let oldest = Infinity;
     for (const fingerprint of backups === undefined ? [] : clusters.map(BigInt)) {
-      const { histories } = await new RecordArchive(repository, fingerprint).summarize();
-      const ranges = await findRestorable(new Bases(repository, fingerprint), histories);
-      oldest = Math.min(oldest, ...ranges.map(({ from }) => from));
+      const { restorable = [] } = (await describeArchive(new RecordArchive(repository, fingerprint))) ?? {};
+      oldest = Math.min(oldest, ...restorable.map(({ from }) => from));
     }
     return oldest;
   }

@@ -4,7 +4,7 @@ import { Semaphore } from '../system/concurrency.ts';
 import { serverTime } from './s3Client.ts';
 import { DAY_MS, isMissingKey, isUnsupported, translate } from './s3Failures.ts';
 
-/** The metadata of objects that `put` writes. They are meant to be overwritten, so retention does not apply to them. */
+/** The metadata of objects that `put` writes. They are written without a lock, because they may be overwritten. */
 export const REPLACEABLE = { 'vlog-dr': 'replaceable' } as const;
 
 export interface Version {
@@ -109,9 +109,9 @@ export class S3Versions {
       const firstEnd = version.storedAt + this.#retentionMs;
       if (this.#unlocked.has(id) || (BATCH.test(name) && firstEnd + DAY_MS < now)) continue;
       const lock = await this.readLock(name, version);
-      if (lock?.isReplaceable) return undefined;
-      // If the date of the lock is unknown, the version counts as locked for the period after it was written.
-      if (lock !== undefined && (lock.until ?? (isVersioned(version) ? firstEnd : 0)) > now) return version;
+      // If the date of the lock is unknown, a write-once version counts as locked for the period after it was written.
+      const assumedEnd = lock?.isReplaceable === false && isVersioned(version) ? firstEnd : 0;
+      if ((lock?.until ?? assumedEnd) > now) return version;
       if (this.#unlocked.size >= MAX_REMEMBERED) this.#unlocked.clear();
       if (!version.isCurrent) this.#unlocked.add(id);
     }

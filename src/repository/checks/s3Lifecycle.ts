@@ -7,7 +7,7 @@ import type { LifecycleRule } from './LifecycleRule.ts';
 const OFFLINE_CLASSES: readonly (string | undefined)[] = ['GLACIER', 'DEEP_ARCHIVE'];
 
 export async function readS3Rules(bucket: string, options: S3ClientOptions): Promise<LifecycleRule[]> {
-  const client = createS3Client(options);
+  const client = createS3Client(`s3://${bucket}`, options);
   try {
     const { Rules = [] } = await client.send(new GetBucketLifecycleConfigurationCommand({ Bucket: bucket }));
     return Rules.flatMap(convertS3Rule);
