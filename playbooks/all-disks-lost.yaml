@@ -52,8 +52,8 @@ steps:
 afterwards:
   - >-
     The logs are not restored yet. A restore needs a cluster with a new id, so that servers and clients of the lost cluster cannot
-    mix with it. Write its configuration with `vlog-dr init --new --out new.yaml`, and give it the same repository and keys.
+    mix with it. Write its configuration with `vlog-dr init --from-repository URL --new --out new.yaml`.
   - >-
-    Start the LogServers and the MetaStore on empty directories with the new id, and admit each server.
-    `vlog-dr assess --config new.yaml` prints the commands for that.
+    Start the LogServers and the MetaStore on empty directories with the new id.
+    `vlog-dr guide --config new.yaml` admits the servers, and then proposes the restore.
   - Restore the point with `vlog-dr playbook run cluster-lost --config new.yaml`, or directly with `vlog-dr restore --to latest --apply --config new.yaml`.

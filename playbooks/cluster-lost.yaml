@@ -6,7 +6,8 @@ severity: planned
 drivers: [native]
 minutes: { least: 5, most: 240 }
 appliesWhen:
-  logs: none
+  # The guide proposes this playbook only for the finding, but it can restore a point into any cluster without logs.
+  any: [{ finding: RESTORE_AVAILABLE }, { logs: none }]
   metaStore: [ok, degraded]
   not: { finding: [FORK, CONTRADICTION] }
 now: >-

@@ -11,7 +11,7 @@ appliesWhen:
   any:
     - { finding: [METASTORE_LOST, REGISTER_UNREADABLE], backup: some }
     - { finding: METASTORE_UNREACHABLE, metaStoreKind: file, backup: some }
-  not: { finding: [FORK, CONTRADICTION] }
+  not: { finding: [FORK, CONTRADICTION, ENTRIES_ONLY_IN_REPOSITORY] }
 now: >-
   The chains are lost, but the entries are still on the LogServers. Running clients keep appending with their cached chains.
   The repository holds earlier versions of the chains. The newest snapshot may be out of date, so the rebuild completes it

@@ -7,10 +7,10 @@ severity: planned
 drivers: [restate]
 minutes: { least: 5, most: 240 }
 appliesWhen:
-  finding: METASTORE_LOST
-  any: [{ finding: SERVER_UNREACHABLE }]
-  remembered: false
-  not: { finding: WRONG_CLUSTER }
+  any:
+    - { finding: METASTORE_LOST, any: [{ finding: SERVER_UNREACHABLE }], remembered: false }
+    - { finding: CLUSTER_LOST }
+  not: { finding: [WRONG_CLUSTER, NODES_NOT_EMPTY] }
 now: >-
   The repository holds copies of the partitions' snapshots, and the records that followed them. Empty nodes can be restored to
   a moment that these cover. Work after that moment is lost.
@@ -60,7 +60,7 @@ steps:
       Every object is checked first. The nodes then load the snapshots and apply the records up to the cut. The cluster gets a
       new fingerprint, so its backups cannot mix with the old ones.
     command: restore --to ${moment} --nearest-proven
-    needs: { finding: METASTORE_LOST, not: { finding: WRONG_CLUSTER } }
+    needs: { finding: [METASTORE_LOST, CLUSTER_LOST], not: { finding: WRONG_CLUSTER } }
     verify: { writable: true }
     ifItFails: >-
       Nothing was deleted. If the output names a damaged object, run this playbook again with the moment that it suggests.

@@ -8,6 +8,7 @@ import { assess } from './verbs/assess/options.ts';
 import { backup } from './verbs/backup/options.ts';
 import { backups } from './verbs/backups/options.ts';
 import { doctor } from './verbs/doctor/options.ts';
+import { emptyNodes } from './verbs/empty-nodes/options.ts';
 import { fence } from './verbs/fence/options.ts';
 import { forceNewCluster } from './verbs/force-new-cluster/options.ts';
 import { init } from './verbs/init/options.ts';
@@ -41,7 +42,7 @@ const GROUPS: Readonly<Record<string, string>> = {
 const WANTED: readonly (readonly [what: string, commands: readonly string[]])[] = [
   ['Diagnose', ['guide', 'assess', 'doctor', 'verify']],
   ['Resume appends', ['reconfigure', 'seal', 'admit', 'retire', 'fence']],
-  ['Recover lost data', ['rebuild-metastore', 'force-new-cluster', 'repair', 'restore']],
+  ['Recover lost data', ['rebuild-metastore', 'force-new-cluster', 'repair', 'restore', 'empty-nodes']],
   ['Prepare', ['backup', 'backups', 'restore-point', 'place', 'drill', 'sandbox']],
   ['Run and resume plans', ['playbook', 'runs', 'apply']],
   ['Set up and operate', ['init', 'keys', 'log', 'serve', 'schema', 'completion']],
@@ -81,6 +82,7 @@ const COMMANDS: readonly CommandSpec<App>[] = [
   ...retire,
   ...repair,
   ...restore,
+  ...emptyNodes,
   ...runs,
   ...sandbox,
   ...guide,

@@ -42,6 +42,7 @@ import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { testRestoreResultSchema } from './verbs/backups/testRestore.ts';
 import { doctorResultSchema, initResultSchema } from './verbs/doctor/clocks.ts';
+import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
 import { keyMadeSchema } from './verbs/keys/create.ts';
@@ -131,6 +132,7 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
     severalLogsResultDocumentSchema,
     endLogResultDocumentSchema,
   ]),
+  'empty-nodes': emptyNodesResultSchema,
   repair: z.union([repairResultSchema, restateRepairResultSchema]),
   restore: z.union([restoreResultSchema, restorePointResultSchema, restoreClusterResultSchema]),
   'restore-point-create': pointCreatedSchema,

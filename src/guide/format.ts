@@ -114,6 +114,7 @@ export const CONSENT_FLAGS = [
   'repository-destroyed',
   'destroyed',
   'metastore-down',
+  'set-aside',
 ] as const;
 export type ConsentFlag = (typeof CONSENT_FLAGS)[number];
 

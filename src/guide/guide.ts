@@ -79,8 +79,11 @@ function isNext(
 
 async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): Promise<Guidance> {
   const { verdict } = assessment;
+  // A planned playbook is proposed only if it is meant for a current finding, and that finding recommends it.
+  const isAskedFor = (one: Playbook) =>
+    reasonsFor(one, assessment).some(({ playbook }) => playbook === one.id);
   const proposals = fitting(playbooks, assessment)
-    .filter(({ severity }) => severity !== 'planned' && verdict !== 'unreachable')
+    .filter((one) => (one.severity !== 'planned' || isAskedFor(one)) && verdict !== 'unreachable')
     .map((playbook) => {
       const { id, title, severity, minutes } = playbook;
       const because = groupByCause(reasonsFor(playbook, assessment)).map(

@@ -21,6 +21,15 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'The MetaStore and the disks of all servers are empty. The repository holds a restore point.',
     'Do not create the logs again, and do not discard any old disk.',
   ],
+  ENTRIES_ONLY_IN_REPOSITORY: [
+    'The MetaStore and the disks of all servers are empty. The repository holds backed-up entries.',
+    'Do not create the logs again, and do not discard any old disk.',
+  ],
+  NODES_NOT_EMPTY: ['The nodes must be emptied before a restore.', 'Do not delete their data.'],
+  RESTORE_AVAILABLE: [
+    'This cluster is unused, and the repository holds the data of an earlier one with the same name.',
+    'Do not start applications yet.',
+  ],
   METASTORE_ACCESS_FAILED: ['This machine has no access to the MetaStore.', 'Do not rebuild it.'],
   FORK: [
     'Two control planes have extended the same log in different ways.',
@@ -127,6 +136,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
 
 /** The texts that differ for a Restate cluster. */
 const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
+  CLUSTER_LOST: [
+    'The nodes have lost the data of the cluster.',
+    'Do not rebuild the metadata, do not run `restatectl provision`, and do not discard any old disk.',
+  ],
   WRONG_CLUSTER: [
     'A node is part of another cluster. That happens after `restatectl provision`, or if its `node-name` changes.',
     'Stop that node now, and do not provision again.',

@@ -86,6 +86,7 @@ const RESTATE_KINDS = [
   'restore-registers',
   'restore-cluster',
   'restate-repair',
+  'empty-nodes',
 ] as const;
 
 export type RestateKind = (typeof RESTATE_KINDS)[number];

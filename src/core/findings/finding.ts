@@ -62,6 +62,8 @@ const CODES = {
   METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
   ENSEMBLE_SPLIT: { severity: 'critical' },
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
+  ENTRIES_ONLY_IN_REPOSITORY: { severity: 'critical', playbook: 'restore-in-place' },
+  NODES_NOT_EMPTY: { severity: 'critical' },
   METASTORE_ACCESS_FAILED: { severity: 'critical', next: nextCommand('doctor') },
   FORK: {
     severity: 'critical',
@@ -303,6 +305,7 @@ const CODES = {
     playbook: 'repository-lost',
     next: nextCommand('doctor'),
   },
+  RESTORE_AVAILABLE: { severity: 'warning', playbook: 'cluster-lost' },
   BACKUP_MISSING: {
     severity: 'warning',
     next: nextCommand('backup'),

@@ -117,6 +117,8 @@ export interface NodeSettings {
   /** Present if the log-server writes its newest records outside the node's directory. */
   readonly logWalDir?: string;
   readonly isLogInMemory?: true;
+  /** Present if the node has `auto-provision = true`. */
+  readonly provisionsItself?: true;
 }
 
 /** The sequencer of a loglet, as reported by a node that has the loglet in memory. */

@@ -197,7 +197,7 @@ function listUnknowns(rebuilt: {
       code: 'SERVICES',
       what: 'services and deployments',
       consequence:
-        'No deployment is known, so calls fail until every deployment is registered again. No service state is lost. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
+        'No deployment is known, so calls fail until every deployment is registered again. Service state does not depend on the registration. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
       supply: `${BACKUP}, or registering each deployment`,
       guessed: false,
       mayBeMissing: true,
@@ -207,7 +207,7 @@ function listUnknowns(rebuilt: {
     unknowns.push({
       code: 'SERVICES_SINCE_BACKUP',
       what: `services and deployments that were registered after ${schema.set.name}`,
-      consequence: `Calls to them fail until they are registered again. No service state is lost. ${HOW_TO_SEE_SERVICES}`,
+      consequence: `Calls to them fail until they are registered again. Service state does not depend on the registration. ${HOW_TO_SEE_SERVICES}`,
       supply: 'a newer backup, or registering each missing one again: `restate deployments register URL`',
       guessed: false,
       mayBeMissing: true,

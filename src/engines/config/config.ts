@@ -85,6 +85,8 @@ export type RepositoryConfig = RepositoryConfigInput & {
 /** A Restate cluster. Holds no secret. */
 export interface RestateConfig extends CommonConfig {
   readonly driver: 'restate';
+  /** The file as it was read. Backups include it. */
+  readonly text?: string;
   /** The fingerprint is Restate's identity for a cluster. It is absent if the cluster was never reachable. */
   readonly cluster: { readonly name: string; readonly fingerprint?: bigint };
   /** The addresses of some of the nodes. The other nodes are discovered through them. */

@@ -28,6 +28,13 @@ export function draftKeys(
   return lines.slice(isNew ? 1 : 2);
 }
 
+/** The `metaStore` section for a parsed address. */
+export function draftMetaStore(found: NonNullable<ReturnType<typeof parseMetaStore>>): object {
+  if ('endpoints' in found) return { kind: 'etcd', ...found };
+  if ('ensemble' in found) return { kind: 'zookeeper', url: found.ensemble };
+  return { kind: 'file', ...('url' in found ? { endpoints: [found.url] } : found) };
+}
+
 /** The text of a new configuration. It lists the main defaults as comments. */
 export function draftConfig(draft: {
   readonly cluster: { readonly name: string; readonly id: string };
@@ -36,13 +43,8 @@ export function draftConfig(draft: {
   readonly repository?: string | undefined;
   readonly credentials?: DraftCredentials;
 }): string {
-  const { cluster, logServers, repository, credentials = {}, metaStore: found } = draft;
-  const metaStore =
-    'endpoints' in found
-      ? { kind: 'etcd', ...found }
-      : 'ensemble' in found
-        ? { kind: 'zookeeper', url: found.ensemble }
-        : { kind: 'file', ...('url' in found ? { endpoints: [found.url] } : found) };
+  const { cluster, logServers, repository, credentials = {} } = draft;
+  const metaStore = draftMetaStore(draft.metaStore);
   const tokenHint =
     credentials.tokenFile === undefined
       ? '# tokenFile: token.txt      # secrets are never written here\n'

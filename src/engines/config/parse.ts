@@ -29,7 +29,7 @@ export function parseConfig({ text, context, overrides, cluster }: ParseRequest)
       file,
       problems.map((problem) => ({ ...problem, path: describeSource(problem.path, overrides) })),
     );
-  return config;
+  return config.driver === 'restate' ? { ...config, text } : config;
 }
 
 /**

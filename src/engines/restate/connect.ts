@@ -1,7 +1,6 @@
 import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/RegisterStore.ts';
-import { SetBackups } from '../../repository/registerSets.ts';
 import type { RestateConfig } from '../config/config.ts';
 import type { RestateConnection } from '../connection.ts';
 import { credentialsIn, etcdOptions } from '../credentials.ts';
@@ -17,6 +16,7 @@ import { EvidenceNodeWatch } from './nodeWatch.ts';
 import { defaultDataDir } from './printedCommands.ts';
 import { OperatorNodeControl } from './processControl.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
+import { BackupsWithConfig } from './savedConfig.ts';
 
 /** Creates the drivers for a Restate cluster. This module is loaded only if the configuration names such a cluster. */
 export async function connectRestate(
@@ -31,7 +31,7 @@ export async function connectRestate(
   const partitionSnapshots = node && (await openRepositoryAt(node, false));
   const { clock, random, reporter, prompter } = context;
   const writtenBy = `vlog-dr ${context.version}`;
-  const backups = repository && new SetBackups({ repository, clock, writtenBy });
+  const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);
   const connection: RestateConnection = {
     engine: 'restate',
     config,

@@ -126,6 +126,7 @@ function toLogletState(logletId: bigint, row: Row): SequencerStatus['state'] {
 }
 
 const SETTINGS = [
+  'auto-provision',
   'base-dir',
   'default-replication',
   'metadata-client.type',
@@ -161,6 +162,7 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
         durabilityMode: settings.get('worker.durability-mode'),
         logWalDir: settings.get('log-server.rocksdb-wal-dir'),
       }),
+      ...(settings.get('auto-provision') === 'true' && { provisionsItself: true as const }),
       ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
       ...omitUndefined({ defaultReplication: toReplication(settings.get('default-replication')) }),
       ...(store === 'builtin' && { metadataAddresses: addresses }),

@@ -35,6 +35,7 @@ import {
   unsealableLoss,
   unsealableWait,
 } from './scenarios/servers.ts';
+import { restateWorstDay } from './scenarios/worstDay.ts';
 
 /** There is at least one scenario for each built-in playbook. */
 export const SCENARIOS: readonly AnyScenario[] = [
@@ -44,6 +45,7 @@ export const SCENARIOS: readonly AnyScenario[] = [
   ...[restateLostMetadata, restateNaiveProvision, restateStaleBackup, restateLostEtcd],
   ...[restateSilentLogServers, restateLostLogServers, restateStuckLog, restateLostCluster],
   restatePointInTime,
+  restateWorstDay,
 ];
 
 export function findScenario(name: string): AnyScenario {

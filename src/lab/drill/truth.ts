@@ -39,6 +39,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'admit':
     case 'dismiss':
     case 'repair':
+    case 'empty-nodes':
     case 'restate-repair':
     case 'restore-point':
       return 'proven';
@@ -81,6 +82,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'admit':
     case 'dismiss':
     case 'repair':
+    case 'empty-nodes':
     case 'restate-repair':
       return [];
     default:

@@ -123,7 +123,7 @@ export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
   if (verdict === 'ok') return 'nothing to do.';
   if (verdict === 'unreachable')
-    return `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.`;
+    return `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.${ifAllIsLost(assessment)}`;
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
     return 'free space in the MetaStore as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
@@ -133,6 +133,12 @@ export function nextAfterAssess(assessment: Assessment): string {
   const isSecond =
     next.command.args.includes('--replace') && findings.some(({ severity }) => severity === 'critical');
   return isSecond ? `bring back the servers named above. Meanwhile: ${command}` : command;
+}
+
+function ifAllIsLost({ restorePoint, archive }: Assessment): string {
+  return restorePoint === undefined && (archive?.restorable.length ?? 0) === 0
+    ? ''
+    : ' If all servers are lost, the repository has backups: start empty servers, put their addresses into the configuration, and assess again.';
 }
 
 /**

@@ -1,109 +1,141 @@
-import type { Cli, Endpoints, Files } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
 import { momentText } from '../../cli/text.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { nextCommand, shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { type ClusterId, clusterId } from '../../core/ids.ts';
-import type { Config, RepositoryConfig } from '../../engines/config/config.ts';
-import { nativeOnly, parseConfigText } from '../../engines/config/parse.ts';
-import { readPrivateKey } from '../../engines/signing.ts';
+import { toServerId } from '../../core/restate/values.ts';
+import type { AnyConfig, Config, RestateConfig } from '../../engines/config/config.ts';
+import { draftRestateConfig } from '../../engines/config/draft.ts';
+import { parseConfigText } from '../../engines/config/parse.ts';
+import { type ConfigEdit, editConfig } from '../../engines/configEdits.ts';
+import { listOf } from '../../plans/text.ts';
 import type { Repository } from '../../repository/Repository.ts';
-import { keyless } from '../../repository/signed/keyless.ts';
-import { clustersIn, loadConfig } from '../../repository/snapshots/identity.ts';
+import { rejectUnusedFlags } from './flags.ts';
+import { listOverrides } from './overrides.ts';
+import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
+import { completeConfig, outputFile } from './write.ts';
 
-/** `init --from-repository`: recovers the configuration that `backup` saved with the snapshots. */
-export async function initFromRepository(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
-  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
-  const repository = await openForRecovery(app, await resolveRepository(app, options));
-  const id = await chooseCluster(repository, options.text('clusterId'));
-  const saved = await loadConfig({ repository, clusterId: id });
-  if (saved === undefined)
-    throw new DrError('E_CONFIG', {
-      message: `${repository.url} holds no configuration for cluster ${id}. No file was written.`,
-      hint: 'Use `vlog-dr init --address URL` to query a LogServer instead. For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the identity (`--repo-identity`).',
-    });
-  const config = nativeOnly(parseConfigText(saved.text, file));
-  const { cluster, logServers } = config;
-  await confirmAddresses(app, config, repository);
-  await app.writeNewText(file, saved.text);
-  app.out.result({ file, cluster, logServers }, () => {
-    return `${file} is the configuration of cluster ${cluster.name} as of ${momentText(saved.savedAt)}.\nNext: \`vlog-dr doctor --config ${shellText([file])}\``;
-  });
+/** `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags to it. */
+export async function initFromRepository(
+  app: Cli & Files & Endpoints,
+  options: Options,
+  driver: Driver | undefined,
+): Promise<ExitCode> {
+  const file = outputFile(app, options);
+  const found = await findStoredCluster(app, options, driver);
+  const { cluster: stored } = found;
+  rejectUnusedFlags(options, `recover ${stored.driver}`);
+  const saved = stored.saved?.text ?? (await draftFromBackup(app, options, found));
+  const edits = listOf<ConfigEdit>(
+    // A restore saves the configuration before it has written the new fingerprint into it.
+    stored.driver === 'restate' && [['cluster', 'fingerprint'], stored.id],
+    ...(await listOverrides(app, options, parseConfigText(saved, file), found.access)),
+  );
+  const { text, config } = completeConfig(app, options, editConfig(saved, edits));
+  await confirmContents(app, config, found.repository);
+  await app.writeNewText(file, text);
+  const result =
+    config.driver === 'native'
+      ? { cluster: config.cluster, logServers: config.logServers }
+      : {
+          cluster: { id: stored.id, name: config.cluster.name },
+          logServers: (stored.nodes?.nodes ?? []).map(({ id, address, location }) => ({
+            id: toServerId(id),
+            url: address,
+            location,
+          })),
+        };
+  const next = nextCommand('guide', ...(options.text('config') === undefined ? ['--config', file] : []));
+  app.out.result({ file, ...result }, () => describeResult(config, found, options.flag('new')), next);
   return EXIT.done;
 }
 
-/**
- * Asks the operator to confirm the addresses, because the next command sends its token to them. Anyone with write
- * access to an unsigned repository could have chosen them.
- */
-async function confirmAddresses(
-  app: Cli & Files & Endpoints,
-  { logServers, metaStore, zookeeper }: Config,
-  { url, signed }: Repository,
-): Promise<void> {
-  const addresses = [
-    ...[...logServers, ...(zookeeper ? [zookeeper] : [])].map((server) => `${server.id} ${server.url}`),
-    `MetaStore ${describeLocation(metaStore)}`,
-  ];
-  const unsigned = signed
-    ? ''
-    : ' The repository is unsigned, so anyone with write access could have written them.';
-  const message = `These addresses come from ${url}.${unsigned}\n  ${addresses.join('\n  ')}`;
-  if (app.flags.yes) return app.reporter.text(message);
-  if (
-    await app.prompter.confirm({
-      message: `${message}\nDo these addresses belong to the cluster?`,
-      flag: '--yes',
-    })
-  )
-    return;
-  throw new DrError('E_CONSENT_MISSING', {
-    message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
-    hint: 'Use `vlog-dr init --address URL` to query a LogServer that you know.',
+function describeResult(config: AnyConfig, { cluster: { saved } }: Found, isNew: boolean): string {
+  const { file, cluster } = config;
+  return listOf(
+    saved === undefined
+      ? `${file} describes cluster ${cluster.name}. The repository has no saved configuration, so the nodes were taken from the newest backup.`
+      : `${file} is the configuration of cluster ${cluster.name} as of ${momentText(saved.savedAt)}.`,
+    isNew &&
+      config.driver === 'native' &&
+      `It has the new cluster id ${config.cluster.id}. Start the MetaStore and the LogServers on empty directories with this id.`,
+    config.driver === 'restate' &&
+      config.partitionSnapshots === undefined &&
+      'It has no `partitionSnapshots`. If the nodes have a snapshot destination, a restore needs that setting.',
+  ).join('\n');
+}
+
+/** Earlier releases saved no configuration for Restate, but the backed-up registers name the nodes. */
+async function draftFromBackup(app: Cli, options: Options, { cluster, access }: Found): Promise<string> {
+  if (cluster.nodes === undefined)
+    throw new DrError('E_CONFIG', {
+      message: `${access.url} holds no readable configuration for cluster ${cluster.id}. No file was written.`,
+      hint: 'For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the identity (`--repo-identity`). Otherwise describe the servers with `vlog-dr init --address URL` or `vlog-dr init --new`, and pass `--repository`.',
+    });
+  const { clusterName, fingerprint, nodes: all } = cluster.nodes;
+  const nodes = all.map(({ name, address }) => ({ name, address: address.replace(/\/+$/, '') }));
+  const message = 'No node stored the metadata. Address of the etcd of the new nodes (http://HOST:2379):';
+  const isBuiltIn = all.some(({ roles }) => roles.includes('metadata-server'));
+  return draftRestateConfig({
+    name: clusterName,
+    fingerprint,
+    addresses: nodes.map(({ address }) => address),
+    nodes,
+    metaStore:
+      isBuiltIn || options.texts('etcd').length > 0
+        ? { kind: 'builtin' }
+        : { kind: 'etcd', endpoints: [await optionOrAnswer(app, options, { name: 'etcd', message })] },
+    repository: access.url,
   });
 }
 
-function describeLocation(metaStore: Config['metaStore']): string {
-  if (metaStore.kind === 'etcd') return metaStore.endpoints.join(', ');
-  return metaStore.kind === 'file' ? metaStore.dir : metaStore.url;
-}
-
-async function resolveRepository(app: Cli & Files & Endpoints, options: Options): Promise<RepositoryConfig> {
-  const endpoint = options.text('repoEndpoint');
-  const region = options.text('repoRegion');
-  const key = options.text('repoKey');
-  const trusted =
-    key?.startsWith('ed25519:') === false ? (await readPrivateKey(app.absolute(key))).text : key;
-  const identity = options.text('repoIdentity');
-  if (identity !== undefined && trusted === undefined)
-    throw usageError('An encrypted repository is also signed: pass its key with --repo-key.');
-  return {
-    ...(trusted && { keys: { trusted: [trusted], ...(identity && { identity: app.absolute(identity) }) } }),
-    url: options.required('fromRepository'),
-    mode: 'best-effort',
-    ...(endpoint === undefined ? {} : { endpoint, pathStyle: true }),
-    ...(region === undefined ? {} : { region }),
-  };
-}
-
 /**
- * The lost configuration may have had `retention`. If the repository looks empty, this therefore also reads the object
- * versions that delete markers hide.
+ * Asks the operator to confirm the addresses and commands, because later commands send credentials to those addresses
+ * and run those commands. Anyone with write access to an unsigned repository could have chosen them.
  */
-async function openForRecovery(app: Endpoints, config: RepositoryConfig): Promise<Repository> {
-  const repository = keyless(await app.openRepository(config));
-  if ((await clustersIn(repository)).length > 0) return repository;
-  return keyless(await app.openRepository({ ...config, retention: { mode: 'governance', days: 36_500 } }));
+async function confirmContents(app: Cli, config: AnyConfig, { url, signed }: Repository): Promise<void> {
+  const lines = listOf(
+    ...(config.driver === 'native' ? listNativeAddresses(config) : listRestateAddresses(config)),
+    config.repository?.endpoint && `repository endpoint ${config.repository.endpoint}`,
+  );
+  const unsigned = signed
+    ? ''
+    : ' The repository is unsigned, so anyone with write access could have written them.';
+  const message = `These addresses come from ${url}.${unsigned}\n  ${lines.join('\n  ')}`;
+  if (app.flags.yes) return app.reporter.text(message);
+  const question = `${message}\nDo these addresses belong to the cluster?`;
+  if (await app.prompter.confirm({ message: question, flag: '--yes' })) return;
+  throw new DrError('E_CONSENT_MISSING', {
+    message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
+    hint: 'Use `vlog-dr init --address URL` to query a server that you know.',
+  });
 }
 
-async function chooseCluster(repository: Repository, named: string | undefined): Promise<ClusterId> {
-  if (named !== undefined) return clusterId(named);
-  const [only, ...others] = await clustersIn(repository);
-  if (only !== undefined && others.length === 0) return only;
-  throw usageError(
-    only === undefined
-      ? `${repository.url} holds no backup of any cluster.`
-      : `${repository.url} holds several clusters (${[only, ...others].join(', ')}): select one with --cluster-id.`,
+function listNativeAddresses({ logServers, metaStore, zookeeper }: Config): string[] {
+  const location =
+    metaStore.kind === 'etcd'
+      ? metaStore.endpoints.join(', ')
+      : metaStore.kind === 'file'
+        ? metaStore.dir
+        : metaStore.url;
+  return [
+    ...[...logServers, ...(zookeeper ? [zookeeper] : [])].map((server) => `${server.id} ${server.url}`),
+    `MetaStore ${location}`,
+  ];
+}
+
+function listRestateAddresses(config: RestateConfig): string[] {
+  const { addresses, nodes, dial = {}, metaStore, partitionSnapshots, processControl: control } = config;
+  const hooks = control.kind === 'hooks' ? [control.status, control.stop, control.start, control.shell] : [];
+  return listOf(
+    ...nodes.map(({ name, address, host }) => `${name} ${address}${host ? ` on host ${host}` : ''}`),
+    ...addresses.filter((address) => nodes.every((node) => node.address !== address)),
+    ...Object.entries(dial).map(([from, to]) => `${from} is dialled at ${to}`),
+    metaStore.kind === 'etcd' && `etcd ${metaStore.endpoints.join(', ')}`,
+    partitionSnapshots &&
+      `partition snapshots ${listOf(partitionSnapshots.url, partitionSnapshots.endpoint).join(' at ')}`,
+    control.kind !== 'hooks' && control.automatic === true && `nodes are controlled through ${control.kind}`,
+    ...hooks.map((hook) => `a hook that runs on this machine: ${shellText(hook)}`),
   );
 }

@@ -7,16 +7,15 @@ import { DrError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../core/restate/evidence.ts';
 import { NODES } from '../../core/restate/values.ts';
 import { draftRestateConfig } from '../../engines/config/draft.ts';
-import { parseConfigText } from '../../engines/config/parse.ts';
 import type { RestateConfigInput } from '../../engines/config/schema.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { mergeNewest } from '../../engines/restate/observeLogs.ts';
+import { writeConfig } from './write.ts';
 
 type Answer = Extract<NodeEvidence['answer'], { kind: 'answered' }>;
 
 /** `init --kubernetes`: discovers a Restate cluster's pods and volumes, and queries its nodes through port-forwards. */
 export async function initKubernetes(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
-  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
   const [, namespace, statefulSet] =
     /^([a-z0-9][a-z0-9-]*)(?:\/([a-z0-9.-]+))?$/.exec(options.text('kubernetes') ?? '') ?? [];
   if (namespace === undefined) throw usageError('--kubernetes expects NAMESPACE or NAMESPACE/STATEFULSET.');
@@ -41,9 +40,7 @@ export async function initKubernetes(app: Cli & Files & Endpoints, options: Opti
     },
     ...omitUndefined({ fingerprint: listed?.fingerprint, repository: options.text('repository') }),
   });
-  // Validate first, so that we never write a file that the next command would reject.
-  parseConfigText(text, file);
-  await app.writeNewText(file, text);
+  const file = await writeConfig(app, options, text);
   const logServers = (listed?.nodes ?? []).map(({ id, address, location }) => ({
     id: `N${id}`,
     url: address,

@@ -2,12 +2,13 @@ import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/
 import { type Options, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { type ServerId, serverId } from '../../core/ids.ts';
+import type { ServerId } from '../../core/ids.ts';
 import { type DraftCredentials, type DraftServer, draftConfig } from '../../engines/config/draft.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../../engines/config/normalize.ts';
-import { parseConfigText } from '../../engines/config/parse.ts';
 import { describeValue } from '../../engines/config/problems.ts';
 import type { LogServer } from '../../log/LogServer.ts';
+import { parseByServer } from './flags.ts';
+import { pathInConfig, writeConfig } from './write.ts';
 
 /** The default of `serve logserver --location`. */
 const DEFAULT_LOCATION = 'local/z1/r1';
@@ -25,7 +26,7 @@ export async function initNew(app: Cli & Files, options: Options): Promise<ExitC
     url,
     location: locations.get(id) ?? DEFAULT_LOCATION,
   }));
-  const written = await writeConfig(app, options, app.random.uuid(), logServers);
+  const written = await describeCluster(app, options, app.random.uuid(), logServers);
   const { file, cluster } = written;
   app.out.result(written, () =>
     [
@@ -50,7 +51,9 @@ export async function initFromServer(app: Cli & Files & Endpoints, options: Opti
   for (const id of urls.keys()) if (!locations.has(id)) locations.set(id, UNKNOWN_LOCATION);
   locations.delete(status.serverId);
 
-  const logServers: DraftServer[] = [{ id: status.serverId, url: address, location: status.location }];
+  const logServers: DraftServer[] = [
+    { id: status.serverId, url: urls.get(status.serverId) ?? address, location: status.location },
+  ];
   for (const [id, location] of locations) {
     const url =
       urls.get(id) ??
@@ -58,7 +61,7 @@ export async function initFromServer(app: Cli & Files & Endpoints, options: Opti
     logServers.push({ id, url, location });
   }
   logServers.sort((a, b) => (a.id < b.id ? -1 : 1));
-  const written = await writeConfig(app, options, status.clusterId, logServers);
+  const written = await describeCluster(app, options, status.clusterId, logServers);
   const { file, cluster } = written;
   app.out.result(written, () =>
     [
@@ -76,22 +79,17 @@ interface WrittenConfig {
 }
 
 /** Asks for the MetaStore and the name if no flag gives them, and writes the file only if it is a valid configuration. */
-async function writeConfig(
+async function describeCluster(
   app: Cli & Files,
   options: Options,
   id: string,
   logServers: readonly DraftServer[],
 ): Promise<WrittenConfig> {
-  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
   const answer = await optionOrAnswer(app, options, {
     name: 'metastore',
     message: `MetaStore (${METASTORE_FORMS}):`,
   });
-  const metaStore = parseMetaStore(answer);
-  if (metaStore === undefined)
-    throw usageError(
-      `${describeValue(answer)} is not a valid MetaStore address. Use ${METASTORE_FORMS}. No file was written.`,
-    );
+  const metaStore = readMetaStore(answer);
   const name =
     options.text('name') ?? (await app.prompter.text({ message: 'Name of the cluster:', flag: '--name' }));
   const cluster = { name, id };
@@ -100,36 +98,25 @@ async function writeConfig(
     metaStore,
     logServers,
     repository: options.text('repository'),
-    credentials: listCredentials(app, options, file),
+    credentials: listCredentials(app, options),
   });
-  parseConfigText(text, file);
-  await app.writeNewText(file, text);
-  return { file, cluster, logServers };
+  return { file: await writeConfig(app, options, text), cluster, logServers };
 }
 
-/** Files next to the configuration get relative paths, so that the directory can be copied to other machines. */
-function listCredentials(app: Files, options: Options, configFile: string): DraftCredentials {
-  const directory = configFile.replace(/[^/]*$/, '');
-  return Object.fromEntries(
-    ['tokenFile', 'caFile'].flatMap((name) =>
-      options.texts(name).map((given) => {
-        const path = app.absolute(given);
-        return [name, path.startsWith(directory) ? path.slice(directory.length) : path];
-      }),
-    ),
+export function readMetaStore(address: string): NonNullable<ReturnType<typeof parseMetaStore>> {
+  const metaStore = parseMetaStore(address);
+  if (metaStore !== undefined) return metaStore;
+  throw usageError(
+    `${describeValue(address)} is not a valid MetaStore address. Use ${METASTORE_FORMS}. No file was written.`,
   );
 }
 
-/** Parses a repeatable option of the form `ID=VALUE`. */
-function parseByServer(options: Options, name: string, form: string): Map<ServerId, string> {
-  const values = new Map<ServerId, string>();
-  for (const text of options.texts(name)) {
-    const [, id, value] = /^([^=]+)=(.+)$/.exec(text) ?? [];
-    if (id === undefined || value === undefined) throw usageError(`--${name} takes ID=${form}.`);
-    if ((values.get(serverId(id)) ?? value) !== value) throw usageError(`--${name} names ${id} twice.`);
-    values.set(serverId(id), value);
-  }
-  return values;
+function listCredentials(app: Files, options: Options): DraftCredentials {
+  return Object.fromEntries(
+    ['tokenFile', 'caFile'].flatMap((name) =>
+      options.texts(name).map((given) => [name, pathInConfig(app, options, given)]),
+    ),
+  );
 }
 
 /** Returns the location of every server that a descriptor names. No proof would hold if the configuration omitted one. */

@@ -6,18 +6,17 @@ import { DrError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../core/restate/evidence.ts';
 import { type ClusterNode, NODES, type NodesConfiguration } from '../../core/restate/values.ts';
 import { draftRestateConfig } from '../../engines/config/draft.ts';
-import { parseConfigText } from '../../engines/config/parse.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { mergeNewest } from '../../engines/restate/observeLogs.ts';
 import { listOf } from '../../plans/text.ts';
 import { discoverRoutes, parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';
+import { writeConfig } from './write.ts';
 
 /**
  * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from the
  * operator.
  */
 export async function initRestate(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
-  const file = app.absolute(options.text('out') ?? 'vlog-dr.yaml');
   const message = 'Fabric address of any node (http://HOST:5122):';
   const address = parseAddress(await optionOrAnswer(app, options, { name: 'address', message }), '--address');
   const tls = readTlsFiles(app, options);
@@ -54,9 +53,7 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
     metaStore: kind === 'etcd' ? { kind, endpoints: etcd.length > 0 ? etcd : [await ask()] } : { kind },
     ...(repository === undefined ? {} : { repository }),
   });
-  // Validate first, so that we never write a file that the next command would reject.
-  parseConfigText(text, file);
-  await app.writeNewText(file, text);
+  const file = await writeConfig(app, options, text);
   const found = { id: nodes?.fingerprint.toString() ?? '', name };
   const logServers = (nodes?.nodes ?? []).map((node) => ({
     id: `N${node.id}`,

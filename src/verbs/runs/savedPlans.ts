@@ -7,6 +7,7 @@ import { plannedResult } from '../../plans/plan.ts';
 import { type LogVerb, severalLogsKind } from '../../plans/severalLogs/flow.ts';
 import { type LogPlan, severalLogsResultSchema, severalLogsShape } from '../../plans/severalLogs/plan.ts';
 import { admitPlanSchema } from '../admit/plan.ts';
+import { emptyNodesPlanSchema } from '../empty-nodes/plan.ts';
 import { fencePlanSchema } from '../fence/plan.ts';
 import { forceNewClusterPlanSchema } from '../force-new-cluster/schema.ts';
 import { dismissPlanSchema } from '../log/results.ts';
@@ -50,6 +51,7 @@ export const anyPlanSchema = z.discriminatedUnion('kind', [
   restoreRegistersPlanSchema,
   restoreClusterPlanSchema,
   restateRepairPlanSchema,
+  emptyNodesPlanSchema,
 ]);
 
 type Kinds = {
@@ -83,6 +85,7 @@ const KINDS: Kinds = {
   dismiss: async () => (await import('../log/dismissal.ts')).dismissKind,
   repair: async () => (await import('../repair/native/apply.ts')).repairKind,
   'restate-repair': async () => (await import('../repair/restate/apply.ts')).restateRepairKind,
+  'empty-nodes': async () => (await import('../empty-nodes/apply.ts')).emptyNodesKind,
 };
 
 /** Loads the kind of a plan. The cast is needed because a lookup by value loses the per-kind types of `KINDS`. */

@@ -25,6 +25,8 @@ const PLAYED_ELSEWHERE = [
   // This playbook changes nothing and hands over to `cluster-lost`, which has a drill. `playbook/allDisksLost.test.ts`
   // runs it.
   'all-disks-lost',
+  // `playbook/allDisksLost.test.ts` runs this one too.
+  'restore-in-place',
 ];
 
 it('every bundled playbook has a drill or is listed as tested elsewhere', async () => {

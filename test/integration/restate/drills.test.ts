@@ -16,8 +16,9 @@ interface Drill {
   readonly statedLoss: readonly unknown[];
 }
 
-/** `pointInTimeDrill.extended.test.ts` runs the remaining scenario. */
-const IN_CI = SCENARIOS.filter(isRestate).filter(({ name }) => name !== 'restate-point-in-time');
+/** `pointInTimeDrill.extended.test.ts` and `worstDay.test.ts` run these scenarios. */
+const ELSEWHERE = ['restate-point-in-time', 'restate-worst-day'];
+const IN_CI = SCENARIOS.filter(isRestate).filter(({ name }) => !ELSEWHERE.includes(name));
 
 describe('the playbook recovers the cluster unattended, and the bank passes its check:', () => {
   for (const { name, expect: truth = PROVEN, cluster } of IN_CI)

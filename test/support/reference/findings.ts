@@ -11,7 +11,14 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. Clients do not use the ensemble until it is whole again.',
   METASTORE_SPLIT:
     "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
-  CLUSTER_LOST: 'The MetaStore and all disks are empty, and the repository holds a restore point.',
+  CLUSTER_LOST:
+    'The servers have lost the data of the cluster, and the repository knows of more than they hold.',
+  ENTRIES_ONLY_IN_REPOSITORY:
+    'The MetaStore and all disks are empty, and the repository holds entries that no restore point covers.',
+  NODES_NOT_EMPTY:
+    'Restate nodes hold data that must be moved aside before a restore, such as a cluster that they provisioned themselves.',
+  RESTORE_AVAILABLE:
+    'The cluster is unused, and the repository holds the data of an earlier cluster with the same name.',
   METASTORE_ACCESS_FAILED:
     "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. Do not rebuild it.",
   FORK: 'Two control planes wrote different chains for one log. Change nothing on either side.',

@@ -12,6 +12,7 @@ import { findUnrestorable, lastTestRestore } from '../testRestore.ts';
 import { findClusterLost } from './clusterLost.ts';
 import { nextStep } from './nextStep.ts';
 import { assessData, buildReport } from './report.ts';
+import { findRestoreAvailable } from './restoreAvailable.ts';
 import { withUnfinishedRestore } from './unfinishedRestore.ts';
 
 /**
@@ -30,14 +31,16 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
     repository,
   );
   const takenAt = cluster.clock.now();
-  const [data, point, tested] = await Promise.all([
+  const [data, point, tested, available] = await Promise.all([
     assessData(cluster, state),
     newestPoint(repository, cluster.clusterId, takenAt),
     lastTestRestore(repository, cluster.clusterId, takenAt),
+    findRestoreAvailable(cluster, state),
   ]);
   const findings = [
-    ...findClusterLost(state, point.restorePoint),
+    ...(await findClusterLost(cluster, state, point.restorePoint)),
     ...found,
+    ...available,
     ...findUnrestorable({ ...point, ...tested }),
   ];
   const report = buildReport({

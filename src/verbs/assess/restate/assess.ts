@@ -23,6 +23,7 @@ import { lastTestRestore } from '../testRestore.ts';
 import { assessArchive } from './archive.ts';
 import { assessBackup } from './backup.ts';
 import { awaitChange } from './changes.ts';
+import { withRepository } from './clusterLost.ts';
 import { assessCopies, type CopyInfo } from './copies.ts';
 import { runChecks } from './findings.ts';
 import { assessLog } from './logs.ts';
@@ -140,7 +141,7 @@ async function assessOnce(
     )),
   };
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
-  const findings = runChecks({
+  const checked = runChecks({
     ...state,
     ...point,
     ...tested,
@@ -165,6 +166,7 @@ async function assessOnce(
       before: chains === undefined ? 0 : copiesIn(mostCopies(chains)),
     },
   });
+  const findings = await withRepository(deps, { observation, findings: checked });
   const assessment: Assessment = {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
@@ -336,6 +338,7 @@ function clusterVerdict(
   servers: Assessment['logServers'],
   findings: Assessment['findings'],
 ): Assessment['verdict'] {
-  if (servers.every(({ state }) => state === 'unreachable')) return 'unreachable';
+  const isLost = findings.some(({ code }) => code === 'CLUSTER_LOST');
+  if (!isLost && servers.every(({ state }) => state === 'unreachable')) return 'unreachable';
   return findings.some(({ severity }) => severity !== 'info') ? 'attention' : 'ok';
 }

@@ -1,13 +1,19 @@
 import { type Options, usageError } from '../../../cli/options.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
-import { observeRestate } from '../../../engines/restate/observe.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
-import { finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import {
+  finishPlan,
+  nextByDecision,
+  type PlanApp,
+  type PlanKind,
+  refuseByDecision,
+} from '../../../plans/flow.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
 import { runProcedure } from '../../../plans/steps.ts';
@@ -25,6 +31,7 @@ import {
 } from '../../../plans/text.ts';
 import { describeApplication, describeLoss, needsAttention } from './applicationText.ts';
 import { planRegisters, registersSteps } from './apply.ts';
+import { observeForRebuild } from './observe.ts';
 import { registersConsent, statedIn } from './request.ts';
 import type { NewEtcd, RegistersPlan, RestateLogPlan } from './schema.ts';
 import type { RegistersApplied } from './settle.ts';
@@ -48,7 +55,7 @@ export async function rebuildRegisters(
   const stated = statedIn(app, options);
   const evidence = evidenceFrom(app, options);
   const stage = app.reporter.stage('querying every node');
-  const observation = await observeRestate(
+  const observation = await observeForRebuild(
     restateDeps(connection),
     { ...evidence, stated },
     newEtcd && remains,
@@ -93,6 +100,8 @@ export const registersKind: PlanKind<RegistersPlan> = {
   // The operator should learn about an unusable etcd survivor before confirming.
   exitCode: (plan) =>
     isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
+  // `assess` says whether the nodes must be emptied before the restore.
+  next: (plan, typed) => (shouldRestore(plan) ? nextCommand('assess') : nextByDecision(plan, typed)),
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
@@ -123,6 +132,10 @@ function isClear({ decision, verdict, unknowns }: RegistersPlan): boolean {
   );
 }
 
+function shouldRestore({ repositoryAhead, decision }: RegistersPlan): boolean {
+  return repositoryAhead?.dataUntil !== undefined && decision === 'refuse';
+}
+
 function refuseUnlessApplicable(plan: RegistersPlan): void {
   const message = `${plan.problems.join(' ')} Nothing was changed.`;
   if (plan.verdict === 'contradiction')
@@ -132,6 +145,13 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
     });
   if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
     throw new DrError('E_METASTORE_UNAVAILABLE', { message: message });
+  if (shouldRestore(plan))
+    refuseByDecision(
+      plan,
+      'E_CONSENT_MISSING',
+      (missing) =>
+        `Run \`vlog-dr assess\`, which explains the restore. To continue with the shorter logs instead, add ${missing.join(' ')}.`,
+    );
   refuseByDecision(plan);
 }
 

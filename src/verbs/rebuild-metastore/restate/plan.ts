@@ -1,5 +1,8 @@
+import { momentText } from '../../../cli/text.ts';
 import { sha256 } from '../../../core/canonical.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
+import { compareWithBackups } from '../../../core/restate/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/giveUp.ts';
 import { findHeldLogs } from '../../../core/restate/inspection.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
@@ -15,11 +18,12 @@ import { listOf, unsignedAssumption } from '../../../plans/text.ts';
 import { problemsOfMaking } from '../etcd/plan.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import { etcdAssumptions } from './etcdPlan.ts';
+import type { RebuildObservation } from './observe.ts';
 import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {
   readonly command: RegistersPlan['command'];
-  readonly observation: RestateObservation;
+  readonly observation: RebuildObservation;
   readonly consent: RegistersConsent;
   readonly stated: RestateExtra['stated'];
   /** Set if a new etcd is created from the remains of the old one. */
@@ -40,9 +44,13 @@ interface PlannedSet {
 /** Plans the steps that make all registers correct again. Pure: the same evidence gives the same plan. */
 export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const { observation, command, consent, stated, newEtcd } = input;
-  const { evidence } = observation;
+  const { evidence, backedUp } = observation;
   const whole = rebuildSet(evidence);
-  const rebuilt = withoutLost(whole, evidence);
+  const rebuilt = compareWithBackups(withoutLost(whole, evidence), evidence, backedUp?.ends ?? []);
+  const repositoryAhead = rebuilt.shortLogs.length > 0 && {
+    logs: rebuilt.shortLogs,
+    ...omitUndefined({ dataUntil: backedUp?.dataUntil }),
+  };
   const written = input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers;
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
@@ -68,6 +76,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     nodes: planNodes(observation, rebuilt),
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
     ...planExtraSteps(rebuilt, observation),
+    ...(repositoryAhead && { repositoryAhead }),
     unknowns: rebuilt.unknowns,
     stated: planned(stated),
     ...(newEtcd !== undefined && { newEtcd }),
@@ -76,11 +85,22 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   };
   const decision = decide(body);
   const problems = [
+    ...describeRepositoryAhead(body),
     ...findProblems(rebuilt, observation, decision, newEtcd),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };
   return { plan: { ...decided, assumptions: listAssumptions(decided, observation) }, values };
+}
+
+function describeRepositoryAhead({ repositoryAhead }: Pick<RegistersPlan, 'repositoryAhead'>): string[] {
+  if (repositoryAhead === undefined) return [];
+  const { dataUntil } = repositoryAhead;
+  const advice =
+    dataUntil === undefined
+      ? 'The repository has only their metadata. Look for the old disks, or for copies of the volumes.'
+      : `The repository has the data up to ${momentText(dataUntil)}. Restore it instead: \`vlog-dr restore --to latest\`.`;
+  return [`The nodes have lost records and service state, and a rebuild does not bring them back. ${advice}`];
 }
 
 /** The fields of a plan that call for steps beyond writing the registers. */

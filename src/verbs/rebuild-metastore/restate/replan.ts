@@ -4,7 +4,7 @@ import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/MetaStoreAdmin.ts';
 import type { RegisterKeep } from '../../../engines/restate/Cluster.ts';
-import { observeRestate, type RestateDeps, type RestateExtra } from '../../../engines/restate/observe.ts';
+import type { RestateDeps, RestateExtra } from '../../../engines/restate/observe.ts';
 import { observeEtcd } from '../../../engines/survivors.ts';
 import { givenValues, missingFlags, OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
 import { withPlanId } from '../../../plans/plan.ts';
@@ -14,6 +14,7 @@ import { listOf } from '../../../plans/text.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
 import { planNewEtcd } from './etcdPlan.ts';
+import { observeForRebuild } from './observe.ts';
 import { draftRegisters } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -31,7 +32,7 @@ export async function replanAndSave(
     origin === 'member' ? [] : { origin, name },
   );
   const remains = planned && admin && (await observeEtcd(admin, named));
-  const observation = await observeRestate(deps, extra, remains);
+  const observation = await observeForRebuild(deps, extra, remains);
   const { command, stated } = plan;
   const newEtcd = remains && planned && planNewEtcd(remains, planned);
   const again = draftRegisters({

@@ -174,6 +174,13 @@ export const registersPlanSchema = z.strictObject({
       partitions: z.array(z.number().int().min(0)),
     })
     .exactOptional(),
+  /**
+   * Present if the repository shows that logs were longer than they are on the log-servers. `dataUntil` is the latest
+   * moment for which it has their data.
+   */
+  repositoryAhead: z
+    .strictObject({ logs: z.array(z.number().int().min(0)), dataUntil: z.number().exactOptional() })
+    .exactOptional(),
   /** An interrupted recovery left logs held, and this plan releases them. */
   releasesHeldLogs: z.literal(true).exactOptional(),
   /** Leader elections that the operator had frozen. They are frozen again once each partition has a leader. */

@@ -1,0 +1,68 @@
+/** What one node holds, relative to the cluster whose backups are in the repository. */
+export interface NodeContents {
+  readonly name: string;
+  readonly address: string;
+  readonly isRunning: boolean;
+  /** `unknown`: neither the node nor its directory could be examined. */
+  readonly holds: 'nothing' | 'this cluster' | 'another cluster' | 'unknown';
+  /** Present if the node holds another cluster. */
+  readonly other?: OtherCluster;
+}
+
+export interface OtherCluster {
+  readonly fingerprint: bigint;
+  readonly name: string;
+  /** False only if its running nodes show that no service was ever registered, so that no call can have been accepted. */
+  readonly mayHaveWork: boolean;
+  /** The node's log-store may predate this cluster, as it does if only the metadata was lost before provisioning. */
+  readonly mayHaveOldRecords: boolean;
+  /** Whether the repository holds backups of it, which shows that an operator runs it on purpose. */
+  readonly isBackedUp: boolean;
+  /** Present if it is a restore of this cluster: the time of that restore. */
+  readonly restoredAt?: number;
+  /** The node's own name, if the configuration has another one for its address. */
+  readonly renamedTo?: string;
+}
+
+/** What is left of a cluster on its nodes. */
+export interface Remains {
+  readonly clusterName: string;
+  readonly nodes: readonly NodeContents[];
+  /** Whether the repository shows that the logs had records. */
+  readonly hadRecords: boolean;
+  /** The logs that end before a record that the repository knows of. */
+  readonly shortLogs: readonly number[];
+  /** Whether a surviving metadata store has marked every log-server as `data-loss`. Such nodes exit when they start. */
+  readonly isMarkedLost: boolean;
+}
+
+/**
+ * - `empty`: every node that could be examined is empty.
+ * - `provisioned`: the nodes were empty, and have formed a new cluster.
+ * - `marked`: the metadata store has survived, but every log-server has reported the loss of its data.
+ * - `short`: nodes hold data of the cluster, but less than the repository.
+ */
+export type LossKind = 'empty' | 'provisioned' | 'marked' | 'short';
+
+/** Decides whether the nodes have lost records that the repository knows of. Unreachable nodes alone never show that. */
+export function judgeRemains(remains: Remains): LossKind | undefined {
+  const { nodes, hadRecords, shortLogs, isMarkedLost, clusterName } = remains;
+  if (!hadRecords) return undefined;
+  const others = nodes.flatMap(({ other }) => other ?? []);
+  const hasOwn = nodes.some(({ holds }) => holds === 'this cluster');
+  if (others.length > 0)
+    return !hasOwn && others.every((other) => isAccidental(other, clusterName)) ? 'provisioned' : undefined;
+  if (isMarkedLost) return 'marked';
+  if (hasOwn) return shortLogs.length > 0 ? 'short' : undefined;
+  return nodes.some(({ holds, isRunning }) => holds === 'nothing' && isRunning) ? 'empty' : undefined;
+}
+
+/** A renamed node also starts empty, but its old data is then likely to be in the directory of its old name. */
+function isAccidental(other: OtherCluster, clusterName: string): boolean {
+  const { name, isBackedUp, mayHaveOldRecords, renamedTo } = other;
+  return name === clusterName && !isBackedUp && !mayHaveOldRecords && renamedTo === undefined;
+}
+
+export function holdsData({ holds }: NodeContents): boolean {
+  return holds === 'this cluster' || holds === 'another cluster';
+}

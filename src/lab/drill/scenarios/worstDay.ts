@@ -1,0 +1,56 @@
+import { readFile, rm } from 'node:fs/promises';
+import { Options } from '../../../cli/options.ts';
+import { clusterIdIn } from '../../../engines/config/config.ts';
+import { cachedNodes } from '../../../engines/restate/identity.ts';
+import { replaceFile } from '../../../system/files.ts';
+import { initCommand } from '../../../verbs/init/command.ts';
+import { paths } from '../../sandbox/layout.ts';
+import { nodeConfigPath } from '../../sandbox/restate/members.ts';
+import type { Operator, RestateScenario, RestateScene } from '../scenario.ts';
+import { restatePointInTime } from './restate.ts';
+
+export const restateWorstDay: RestateScenario = {
+  ...restatePointInTime,
+  name: 'restate-worst-day',
+  title: 'Restate: every disk and the configuration are lost, and empty nodes provision themselves',
+  about:
+    'The nodes come back on empty disks and form a new cluster. The operator has only the address of the repository, recovers the configuration from it, empties the nodes, and restores the cluster.',
+  playbook: 'restate-all-disks-lost',
+  disaster: async (scene, operator) => {
+    const { nodes, volumes, cluster, bank } = scene;
+    await volumes.replace([]);
+    await setAutoProvision(scene, true);
+    await scene.start(...nodes);
+    await bank.waitFor('the provisioning of a new cluster', async () => {
+      const observed = await cluster.observe();
+      return observed.every((node) => cachedNodes(node) !== undefined) || undefined;
+    });
+    await moveToNewMachine(scene, operator);
+    return 'every disk deleted; the nodes formed a new cluster; the configuration was recovered from the repository';
+  },
+  answers: async (scene) => {
+    // The playbook asks the operator to confirm this change.
+    await setAutoProvision(scene, false);
+    const consents = scene.nodes.map((name) => [`empty.set-aside.${name}`, `set-aside ${name}`] as const);
+    return { disks: 'gone', 'auto-provision': 'disabled', moment: 'latest', ...Object.fromEntries(consents) };
+  },
+};
+
+/** Changes the first node only. If several nodes provisioned themselves, they would form several clusters. */
+async function setAutoProvision({ request, nodes }: RestateScene, isOn: boolean): Promise<void> {
+  const file = nodeConfigPath(request.dir, nodes[0] ?? '');
+  const text = await readFile(file, 'utf8');
+  await replaceFile(file, text.replace(/^auto-provision = .*$/m, `auto-provision = ${isOn}`));
+}
+
+/** Deletes the operator's configuration and journals, and runs `init --from-repository`. */
+async function moveToNewMachine({ request }: RestateScene, { app }: Operator): Promise<void> {
+  const config = await app.anyConfig();
+  const file = paths.config(request.dir);
+  await rm(file);
+  await rm(config.stateDir, { recursive: true, force: true });
+  // A repository that the user has supplied may also hold the clusters of earlier drills.
+  const clusterId = request.repository && clusterIdIn(config);
+  const options = new Options({ fromRepository: config.repository?.url, clusterId, out: file });
+  await initCommand({ ...app, out: { ...app.out, result: () => {} } }, [], options);
+}

@@ -1,0 +1,166 @@
+import { momentText } from '../../../cli/text.ts';
+import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import type { FindingCode } from '../../../core/findings/finding.ts';
+import { listed, logsText } from '../../../core/logNames.ts';
+import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../core/restate/remains.ts';
+import {
+  type BackedUp,
+  listCurrentClusters,
+  orUnreadable,
+  readBackedUp,
+  summarizeBackups,
+} from '../../../engines/restate/backedUp.ts';
+import { cachedNodes } from '../../../engines/restate/identity.ts';
+import type { RestateDeps, RestateObservation } from '../../../engines/restate/observe.ts';
+import { isMarkedLost, observeRemains } from '../../../engines/restate/remains.ts';
+import { listOf } from '../../../plans/text.ts';
+import type { ReportedFinding } from '../result.ts';
+
+const PLAYBOOK = 'restate-all-disks-lost';
+
+/** The findings that still matter once the data is known to be lost. All others advise on logs that are gone. */
+const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
+  'METASTORE_UNREACHABLE',
+  'CREDENTIALS_REFUSED',
+  'TLS_FAILED',
+  'ARCHIVE_DAMAGED',
+  'RESTORE_POINT_DAMAGED',
+  'SNAPSHOT_BROKEN',
+  'UNSIGNED_OBJECTS',
+  'REPOSITORY_UNREACHABLE',
+]);
+
+interface Checked {
+  readonly observation: RestateObservation;
+  readonly findings: ReportedFinding[];
+}
+
+/**
+ * Revises the findings if the repository holds more than the nodes do. The other checks cannot tell, because a node
+ * with a new disk looks like one that has lost only its metadata. An unreadable repository is a finding of its own.
+ */
+export async function withRepository(deps: RestateDeps, checked: Checked): Promise<ReportedFinding[]> {
+  const { value } = await orUnreadable(
+    async () => (await findLoss(deps, checked)) ?? (await findPredecessor(deps, checked)),
+  );
+  return value ?? checked.findings;
+}
+
+async function findLoss(deps: RestateDeps, checked: Checked): Promise<ReportedFinding[] | undefined> {
+  const { findings } = checked;
+  const backedUp = mayBeLost(deps, checked) ? await readBackedUp(deps) : undefined;
+  if (backedUp === undefined) return undefined;
+  const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: true });
+  const kind = judgeRemains(remains);
+  if (kind === undefined) return explainOtherCluster(findings, remains, backedUp);
+  const occupied = remains.nodes.filter(holdsData);
+  const isRestorable = backedUp.dataUntil !== undefined;
+  const next = !isRestorable
+    ? nextCommand('restore-point list')
+    : occupied.length > 0
+      ? nextCommand('empty-nodes')
+      : nextCommand('restore', '--to', 'latest');
+  const advice = { severity: 'critical', playbook: isRestorable ? PLAYBOOK : null, next } as const;
+  const unheard = remains.nodes.filter(({ holds }) => holds === 'unknown').map(({ name }) => name);
+  const message = listOf(
+    describeLoss(kind, remains),
+    kind !== 'marked' &&
+      unheard.length > 0 &&
+      `${listed(unheard)} did not answer, and may still hold records.`,
+    backedUp.dataUntil === undefined
+      ? `The repository has only the metadata of cluster ${backedUp.fingerprint}, not its records. Look for the old disks, or for copies of the volumes and a restore point.`
+      : `The repository has the data of cluster ${backedUp.fingerprint} up to ${momentText(backedUp.dataUntil)}; the plan of the restore verifies it. If the old disks are gone, restore it.`,
+    deps.fingerprint === undefined && `Set \`cluster.fingerprint\` to "${backedUp.fingerprint}".`,
+    'Do not rebuild the metadata, and do not run `restatectl provision`.',
+  ).join(' ');
+  const servers = occupied.map(({ name }) => name);
+  return listOf<ReportedFinding>(
+    { ...advice, code: 'CLUSTER_LOST', message },
+    isRestorable &&
+      servers.length > 0 && {
+        ...advice,
+        code: 'NODES_NOT_EMPTY',
+        servers,
+        message: `A restore needs empty nodes, but there is data on ${listed(servers)}. \`vlog-dr empty-nodes\` shows what each node holds, and moves it aside if you consent.`,
+      },
+    ...findings.filter(({ code }) => STILL_RELEVANT.has(code)),
+  );
+}
+
+/** A cheap test that spares a cluster whose store and nodes agree from any further request. */
+function mayBeLost({ fingerprint }: RestateDeps, { observation, findings }: Checked): boolean {
+  const { nodes, evidence } = observation;
+  if (findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE')) return false;
+  const stored = evidence.sets.find(({ source }) => source === 'store')?.nodes;
+  if (stored !== undefined && stored.fingerprint === (fingerprint ?? stored.fingerprint))
+    return isMarkedLost(stored, stored.fingerprint);
+  return nodes.some((node) => {
+    const joined = cachedNodes(node)?.fingerprint;
+    return node.answer.kind === 'answered' && (joined === undefined || joined !== (fingerprint ?? joined));
+  });
+}
+
+function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
+  const other = nodes.find((node) => node.other)?.other;
+  return {
+    empty: 'The reachable nodes have empty disks: they hold no metadata, records or service state.',
+    provisioned: `The nodes hold none of the old data, and were provisioned as a new cluster (fingerprint ${other?.fingerprint}).${other?.mayHaveWork ? ' Services are registered in it. If you created it on purpose, set `cluster.fingerprint` to it instead of restoring.' : ''}`,
+    marked:
+      'Every log-server has reported that its disk is empty. The metadata store has survived, but a restore needs an empty one.',
+    short: `The nodes have lost records: the repository knows of later records of ${logsText(shortLogs.map(String))} than they hold.`,
+  }[kind];
+}
+
+/** Adds what the repository knows to the findings about nodes of another cluster. */
+function explainOtherCluster(
+  findings: readonly ReportedFinding[],
+  { nodes }: Remains,
+  { dataUntil }: BackedUp,
+): ReportedFinding[] {
+  return findings.map((finding) => {
+    const { code, servers, message } = finding;
+    const node = nodes.find(({ name, address }) => servers?.includes(name) || servers?.includes(address));
+    if (code !== 'WRONG_CLUSTER' || node?.other === undefined) return finding;
+    const { fingerprint, restoredAt, isBackedUp } = node.other;
+    if (restoredAt !== undefined)
+      return {
+        ...finding,
+        message: `${node.name} is part of the cluster that was restored from this one at ${momentText(restoredAt)}. The configuration is out of date: set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the node.`,
+      };
+    if (isBackedUp || dataUntil === undefined) return finding;
+    const fallback = `If the old data cannot be recovered, the repository has it up to ${momentText(dataUntil)}: see \`vlog-dr empty-nodes\`.`;
+    return { ...finding, message: `${message} ${fallback}` };
+  });
+}
+
+/** If `init` was run against nodes that had provisioned themselves, the configuration names their new, unused cluster. */
+async function findPredecessor(
+  { backups, name }: RestateDeps,
+  { findings, observation }: Checked,
+): Promise<ReportedFinding[] | undefined> {
+  const own = observation.evidence.sets.find(({ source }) => source === 'store')?.nodes?.fingerprint;
+  const isUnused = findings.some(({ code }) => code === 'SERVICES_NONE');
+  if (backups === undefined || own === undefined || !isUnused) return undefined;
+  const index = findings.findIndex(({ code }) => code === 'BACKUP_MISSING');
+  if (index < 0) return undefined;
+  for (const { fingerprint, name: storedName } of await listCurrentClusters(backups)) {
+    if (fingerprint === own || storedName !== name) continue;
+    const { dataUntil, repository } = await summarizeBackups(backups, fingerprint);
+    if (dataUntil === undefined) continue;
+    const next: NextCommand = nextCommand(
+      'init',
+      ...['--from-repository', repository, '--cluster-id', String(fingerprint), '--out', 'recovered.yaml'],
+    );
+    const message = `This cluster has no services and no backup, but the repository has the data of cluster ${fingerprint}, which has the same name, up to ${momentText(dataUntil)}. If these nodes replace that cluster, set \`cluster.fingerprint\` to "${fingerprint}" or recover its configuration with the command, and assess again.`;
+    // It comes before the advice to back up, which would make the unused cluster look like the wanted one.
+    const finding = {
+      code: 'RESTORE_AVAILABLE',
+      severity: 'warning',
+      playbook: null,
+      next,
+      message,
+    } as const;
+    return findings.toSpliced(index, 0, finding);
+  }
+  return undefined;
+}

@@ -1,0 +1,154 @@
+import { momentText } from '../../cli/text.ts';
+import { nextCommand } from '../../core/commandLine.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import { listed } from '../../core/logNames.ts';
+import type { NodeEvidence } from '../../core/restate/evidence.ts';
+import type { NodeLocation } from '../../engines/restate/Cluster.ts';
+import { cachedNodes } from '../../engines/restate/identity.ts';
+import { nextByDecision, type PlanKind, type RestateApplying, refuseByDecision } from '../../plans/flow.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
+import { actionsText, listOf, titleOf } from '../../plans/text.ts';
+import { pollUntil } from '../../system/retry.ts';
+import { observeForEmptying } from './observe.ts';
+import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './plan.ts';
+
+type Emptying = RestateApplying<EmptyNodesPlan>;
+
+const RESTORE = nextCommand('restore', '--to', 'latest');
+
+/** All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run. */
+function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
+  const forEach = (step: (node: PlannedNode) => Step<Emptying>): Step<Emptying>[] => nodes.map(step);
+  return {
+    steps: [
+      {
+        name: 'look again',
+        describe: 'Continue only if the nodes hold nothing that this plan does not state.',
+        isReadOnly: true,
+        run: assertUnchanged,
+      },
+      ...forEach((node) => ({
+        name: `stop ${node.name}`,
+        describe: `Stop ${node.name}.`,
+        run: (input) => input.deps.processControl.stop(locate(input, node), 'in order'),
+      })),
+      ...forEach((node) => ({
+        name: `set aside the data of ${node.name}`,
+        describe: `Move all data of ${node.name} into a subdirectory, without deleting it.`,
+        run: (input) => input.deps.processControl.setDataAside(locate(input, node), input.journal.runId),
+      })),
+      ...(startsNodes
+        ? forEach((node) => ({
+            name: `start ${node.name}`,
+            describe: `Start ${node.name}.`,
+            run: (input) => input.deps.processControl.start(locate(input, node)),
+          }))
+        : []),
+      startsNodes && { name: 'verify', describe: 'Check that the nodes stay empty.', run: assertStayEmpty },
+    ],
+    result: ({ journal }) => `data.${journal.runId}.old`,
+  };
+}
+
+function locate({ deps }: Emptying, { name, address }: PlannedNode): NodeLocation {
+  return { ...deps.processControl.locations.find((one) => one.name === name), name, address };
+}
+
+/** A saved plan may be applied after the nodes were restored, or after they have begun to serve calls. */
+async function assertUnchanged({ deps, plan }: Emptying): Promise<void> {
+  const now = draftEmptyNodes(await observeForEmptying(deps), new Set(plan.nodes.map(({ name }) => name)));
+  const isStated = (node: PlannedNode): boolean =>
+    plan.nodes.some(
+      (reviewed) =>
+        reviewed.name === node.name &&
+        reviewed.fingerprint === node.fingerprint &&
+        (reviewed.mayHoldOldRecords || !node.mayHoldOldRecords) &&
+        (reviewed.mayHoldNewWork || !node.mayHoldNewWork),
+    );
+  if (now.decision === 'apply' && now.nodes.length === plan.nodes.length && now.nodes.every(isStated)) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: 'The contents of the nodes have changed since the plan was made. Nothing was changed.',
+    hint: 'Plan again.',
+  });
+}
+
+/** A node with `auto-provision = true` provisions a cluster as soon as it has started. */
+const SETTLING = { forMs: 3_000, everyMs: 250 };
+
+async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
+  const listJoined = async (): Promise<NodeEvidence[]> =>
+    (await Promise.all(plan.nodes.map(({ address }) => deps.cluster.observeNode(address)))).filter(
+      (node) => cachedNodes(node) !== undefined,
+    );
+  const [joined] = await pollUntil(clock, SETTLING, listJoined, ({ length }) => length > 0);
+  if (joined === undefined) return;
+  const node = plan.nodes.find(({ address }) => address === joined.address);
+  const isUnchanged = node?.fingerprint === String(cachedNodes(joined)?.fingerprint);
+  throw new DrError('E_NODE_CONTROL', {
+    message: isUnchanged
+      ? `${node?.name} is part of the same cluster as before. No data was deleted.`
+      : `${node?.name} was emptied, but has been provisioned again. No data was deleted.`,
+    hint: isUnchanged
+      ? 'Check that its `dataDir` is correct and that the configuration lists every node. Then run `vlog-dr empty-nodes` again.'
+      : 'Set `auto-provision = false` on every node, and turn off anything else that provisions it. Then run `vlog-dr empty-nodes` again.',
+  });
+}
+
+function describeNode({ cluster }: EmptyNodesPlan, node: PlannedNode): string {
+  const { name, address, fingerprint, mayHoldNewWork, mayHoldOldRecords } = node;
+  const contents =
+    fingerprint === cluster.id
+      ? 'data of this cluster'
+      : listOf(
+          `another cluster (fingerprint ${fingerprint})`,
+          mayHoldNewWork ? 'which may have accepted calls' : 'in which no service was registered',
+          mayHoldOldRecords && 'and possibly records of this cluster',
+        ).join(', ');
+  return `  ${name} at ${address}: ${contents}`;
+}
+
+function emptyNodesText(plan: EmptyNodesPlan): string {
+  const { nodes, dataUntil, problems, needs, given, decision } = plan;
+  const missing = needs.filter((flag) => !given.includes(flag));
+  return listOf(
+    titleOf(plan, 'empty the nodes for a restore'),
+    dataUntil !== undefined && `The repository has the data of this cluster up to ${momentText(dataUntil)}.`,
+    ...nodes.map((node) => describeNode(plan, node)),
+    ...problems.map((problem) => `ATTENTION: ${problem}`),
+    missing.length > 0 && `Requires: ${missing.join(' ')}`,
+    ...actionsText(plan),
+    decision === 'nothing to do' && 'No reachable node holds data.',
+  ).join('\n');
+}
+
+export const planEmptyNodes = planner(draftEmptyNodes, emptyNodesSteps);
+
+export const emptyNodesKind: PlanKind<EmptyNodesPlan> = {
+  steps: emptyNodesSteps,
+  text: emptyNodesText,
+  next: (plan, typed) => (plan.decision === 'nothing to do' ? RESTORE : nextByDecision(plan, typed)),
+  refuseUnlessApplicable: (plan) =>
+    plan.needs.length === 0
+      ? refuseByDecision(plan, 'E_NOT_RESTORABLE')
+      : refuseByDecision(
+          { ...plan, problems: ['The data of a node is moved aside only if you name it.', ...plan.problems] },
+          'E_CONSENT_MISSING',
+          (missing) => `Add ${missing.join(' ')}.`,
+        ),
+  apply: async (plan, { deps, clock, journal }) => {
+    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { plan, deps, clock, journal });
+    const names = listed(plan.nodes.map(({ name }) => name));
+    return {
+      results: { setAsideAs },
+      text: listOf(
+        `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`,
+        !plan.startsNodes &&
+          'The nodes are stopped. Give them an empty metadata store and `auto-provision = false`, and start them.',
+      ).join('\n'),
+      next: RESTORE,
+      exit: plan.startsNodes ? EXIT.done : EXIT.attention,
+    };
+  },
+};

@@ -1,0 +1,21 @@
+import type { Command } from '../../cli/app.ts';
+import { usageError } from '../../cli/options.ts';
+import { restateDeps } from '../../engines/connection.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { emptyNodesKind, planEmptyNodes } from './apply.ts';
+import { observeForEmptying } from './observe.ts';
+
+/** `empty-nodes`: prepares Restate nodes that hold data for a restore from the repository. */
+export const emptyNodesCommand: Command<PlanApp> = async (app, _, options) => {
+  const connection = await app.connectAny();
+  if (connection.engine !== 'restate')
+    throw usageError(
+      '`empty-nodes` applies only to Restate. A native cluster is restored onto servers with a new cluster id: see `vlog-dr init --from-repository URL --new`.',
+    );
+  const observed = await observeForEmptying(restateDeps(connection));
+  const named = options.texts('setAside').flatMap((text) => text.split(','));
+  const unknown = named.find((name) => observed.remains.nodes.every((node) => node.name !== name));
+  if (unknown !== undefined) throw usageError(`--set-aside names ${unknown}, but there is no such node.`);
+  const plan = planEmptyNodes(observed, new Set(named));
+  return await finishPlan(app, connection, { plan, kind: emptyNodesKind }, options);
+};

@@ -1,0 +1,35 @@
+import { DrError } from '../../core/errors.ts';
+import type { StoreKind } from '../../core/restate/evidence.ts';
+import type { Remains } from '../../core/restate/remains.ts';
+import { type BackedUp, readBackedUp } from '../../engines/restate/backedUp.ts';
+import type { NodeControl } from '../../engines/restate/Cluster.ts';
+import { detectStoreKind, type RestateDeps } from '../../engines/restate/observe.ts';
+import { observeRemains } from '../../engines/restate/remains.ts';
+
+export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
+  readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;
+  readonly remains: Remains;
+  readonly storeKind: StoreKind;
+  /** Whether a running node reports `auto-provision = true`. */
+  readonly provisionsItself: boolean;
+}
+
+export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingState> {
+  const backedUp = await readBackedUp(deps);
+  if (backedUp === undefined)
+    throw new DrError('E_CONFIG', {
+      message:
+        'Nodes are emptied only for a restore, and no cluster to restore is known. Nothing was changed.',
+      hint: 'Set `repository` and `cluster.fingerprint` in the configuration, or recover it with `vlog-dr init --from-repository URL`.',
+    });
+  const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: false });
+  const { controlledBy, locations } = deps.processControl;
+  return {
+    backedUp,
+    remains,
+    controlledBy,
+    locations,
+    storeKind: detectStoreKind(deps.cluster.registers),
+    provisionsItself: (await deps.cluster.settings()).some(({ provisionsItself }) => provisionsItself),
+  };
+}

@@ -1,0 +1,17 @@
+import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
+import type { App } from '../app.ts';
+
+export const emptyNodes: readonly CommandSpec<App>[] = [
+  {
+    path: 'empty-nodes',
+    summary: 'move the data of Restate nodes aside, so that a restore can use them',
+    description:
+      'A restore from the repository needs empty nodes, but nodes that return with new disks may provision themselves. This command stops such nodes, moves their data into a subdirectory, and starts them again. It deletes nothing, and refuses a cluster that has not lost data. Without --apply, it only prints the plan, which says what each node holds.',
+    examples: ['vlog-dr empty-nodes', 'vlog-dr empty-nodes --set-aside n1 --apply'],
+    options: [
+      ['--set-aside <NODE>', "consent to moving this node's data aside; may be repeated", 'repeat'],
+      ...PLAN_OPTIONS,
+    ],
+    load: async () => (await import('./command.ts')).emptyNodesCommand,
+  },
+];

@@ -1,0 +1,125 @@
+import { z } from 'zod';
+import { momentText } from '../../cli/text.ts';
+import type { Frozen } from '../../core/codec/common.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { listed } from '../../core/logNames.ts';
+import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
+import { type Draft, plannedResult, restateHead } from '../../plans/plan.ts';
+import { listOf } from '../../plans/text.ts';
+import type { EmptyingState } from './observe.ts';
+
+const nodeSchema = z.strictObject({
+  name: z.string(),
+  address: z.string(),
+  /** The cluster whose data the node holds. */
+  fingerprint: z.string().regex(/^\d{1,20}$/),
+  /** The node may hold records of the cluster that is to be restored, including some that the repository lacks. */
+  mayHoldOldRecords: z.boolean(),
+  /** The node belongs to another cluster, which may have accepted calls. */
+  mayHoldNewWork: z.boolean(),
+});
+export type PlannedNode = Frozen<z.infer<typeof nodeSchema>>;
+
+export const emptyNodesPlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('empty-nodes'),
+  /** The latest moment for which the repository has the cluster's data. */
+  dataUntil: z.number().exactOptional(),
+  /** The nodes whose data is moved aside. */
+  nodes: z.array(nodeSchema),
+  /** False if the metadata is in etcd or an object store, which the operator must empty before the nodes start. */
+  startsNodes: z.boolean(),
+});
+export type EmptyNodesPlan = Frozen<z.infer<typeof emptyNodesPlanSchema>>;
+
+export const emptyNodesResultSchema = plannedResult(emptyNodesPlanSchema.shape, {
+  /** The name of the subdirectory, in each node's directory, that now holds its data. */
+  setAsideAs: z.string(),
+});
+
+/** Plans to empty every node that holds data, because a single one that is left prevents the restore. Pure. */
+export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<string>): Draft<EmptyNodesPlan> {
+  const { backedUp, remains } = state;
+  const occupied = remains.nodes.filter(holdsData);
+  const nodes = occupied.map((node) => planNode(node, backedUp.fingerprint));
+  const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied);
+  // No consent overrides an obstacle.
+  const asked = obstacles.length > 0 ? [] : nodes.map(({ name }) => name);
+  const given = asked.filter((name) => consented.has(name));
+  const isRefused = obstacles.length > 0 || given.length < asked.length;
+  const unheard = remains.nodes.filter(({ holds }) => holds === 'unknown').map(({ name }) => name);
+  return {
+    schemaVersion: 1,
+    kind: 'empty-nodes',
+    cluster: { id: String(backedUp.fingerprint), name: remains.clusterName },
+    ...omitUndefined({ dataUntil: backedUp.dataUntil }),
+    nodes,
+    startsNodes: state.storeKind === 'builtin',
+    needs: asked.map(toConsent),
+    given: given.map(toConsent),
+    decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
+    problems: obstacles.length > 0 ? obstacles : listRisks(state, nodes),
+    assumptions: listOf(
+      nodes.length > 0 && 'The nodes have `auto-provision = false` when they start again.',
+      unheard.length > 0 && `${listed(unheard)} could not be examined, and will not be changed.`,
+    ),
+  };
+}
+
+function toConsent(name: string): string {
+  return `--set-aside ${name}`;
+}
+
+function planNode({ name, address, other }: NodeContents, own: bigint): PlannedNode {
+  return {
+    name,
+    address,
+    fingerprint: String(other?.fingerprint ?? own),
+    mayHoldOldRecords: other?.mayHaveOldRecords ?? true,
+    mayHoldNewWork: other?.mayHaveWork ?? false,
+  };
+}
+
+function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]): string[] {
+  const { backedUp, remains } = state;
+  const own = occupied.filter(({ other }) => other === undefined).map(({ name }) => name);
+  return listOf(
+    backedUp.dataUntil === undefined &&
+      `The repository has no snapshots or records of cluster ${backedUp.fingerprint}, so there is nothing to restore onto empty nodes.`,
+    own.length > 0 &&
+      judgeRemains(remains) === undefined &&
+      `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. \`vlog-dr assess\` says how to recover with that data.`,
+    ...occupied.map((node) => findNodeObstacle(state, node)),
+  );
+}
+
+function findNodeObstacle(
+  { remains, controlledBy, locations }: EmptyingState,
+  { name, address, other }: NodeContents,
+): string | false {
+  if (other?.restoredAt !== undefined)
+    return `${name} is part of the cluster that was restored from this one at ${momentText(other.restoredAt)}. Set \`cluster.fingerprint\` to "${other.fingerprint}".`;
+  if (other !== undefined && (other.isBackedUp || other.name !== remains.clusterName))
+    return `${name} is part of cluster ${other.name} (fingerprint ${other.fingerprint}), which has ${other.isBackedUp ? 'backups of its own' : 'another name'}. Check the addresses in the configuration.`;
+  if (other?.renamedTo !== undefined)
+    return `The node at ${address} is named ${other.renamedTo}, not ${name}, and the directory of ${name} may still hold the old data. If it does not, correct the entry in \`nodes\`.`;
+  const isLocated =
+    name !== address && (controlledBy === 'operator' || locations.some((one) => one.name === name));
+  return (
+    !isLocated && `Add the node at ${address} to \`nodes\` in the configuration, with its name and dataDir.`
+  );
+}
+
+function listRisks({ backedUp, provisionsItself }: EmptyingState, nodes: readonly PlannedNode[]): string[] {
+  const old = nodes.filter((node) => node.mayHoldOldRecords).map(({ name }) => name);
+  const used = nodes.filter((node) => node.mayHoldNewWork).map(({ name }) => name);
+  return listOf(
+    old.length > 0 &&
+      `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, where the repository ends. The restored cluster will not have that work.`,
+    used.length > 0 &&
+      `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. The restored cluster will not have those calls.`,
+    nodes.length > 0 &&
+      provisionsItself &&
+      'A node runs with `auto-provision = true`, and would form another new cluster. Before you apply this plan, set `auto-provision = false` in its configuration file, or RESTATE_AUTO_PROVISION=false in its environment.',
+  );
+}

@@ -1,0 +1,67 @@
+import type { Cli } from '../../cli/app.ts';
+import { type Options, toFlag, usageError } from '../../cli/options.ts';
+import { type ServerId, serverId } from '../../core/ids.ts';
+
+/** The ways in which `init` finds out about a cluster. A recovery has a mode for each engine. */
+export type InitMode = 'native' | 'new' | 'restate' | 'kubernetes' | 'recover native' | 'recover restate';
+
+const RECOVER = ['recover native', 'recover restate'] as const;
+const NATIVE = ['native', 'new', 'recover native'] as const;
+const DIALLED_RESTATE = ['restate', 'recover restate'] as const;
+const RESTATE = [...DIALLED_RESTATE, 'kubernetes'] as const;
+
+/** The modes in which each flag has an effect, and why it has none in the others. Unlisted flags apply to every mode. */
+const APPLIES: Readonly<Record<string, readonly [modes: readonly InitMode[], otherwise: string]>> = {
+  address: [
+    ['native', ...DIALLED_RESTATE],
+    'cannot be combined with --new or --kubernetes, or with --from-repository for a native cluster',
+  ],
+  etcd: [RESTATE, 'applies only to Restate; use --metastore'],
+  kubeContext: [['kubernetes'], 'requires --kubernetes'],
+  server: [NATIVE, 'applies only to native clusters'],
+  metastore: [NATIVE, 'applies only to native clusters; use --etcd'],
+  tokenFile: [NATIVE, 'applies only to native clusters'],
+  location: [['new', 'recover native'], 'requires --new, or --from-repository for a native cluster'],
+  caFile: [[...NATIVE, ...DIALLED_RESTATE], 'cannot be combined with --kubernetes'],
+  certFile: [DIALLED_RESTATE, 'applies only to --driver restate'],
+  keyFile: [DIALLED_RESTATE, 'applies only to --driver restate'],
+  dial: [DIALLED_RESTATE, 'applies only to --driver restate'],
+  partitionSnapshots: [RESTATE, 'applies only to Restate'],
+  repository: [['native', 'new', 'restate', 'kubernetes'], 'cannot be combined with --from-repository'],
+  clusterId: [RECOVER, 'requires --from-repository'],
+  repoKey: [RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
+  repoIdentity: [RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
+};
+
+/** Throws `E_USAGE` for a flag that has no effect in any of these modes, so that no flag is dropped silently. */
+export function rejectUnusedFlags(options: Options, ...possible: readonly InitMode[]): void {
+  const isGiven = (name: string): boolean => options.texts(name).length > 0;
+  for (const [name, [modes, otherwise]] of Object.entries(APPLIES))
+    if (isGiven(name) && !possible.some((mode) => modes.includes(mode)))
+      throw usageError(`${toFlag(name)} ${otherwise}.`);
+  const ofStore = ['repoEndpoint', 'repoRegion'].find(isGiven);
+  if (ofStore !== undefined && !['repository', 'fromRepository', 'partitionSnapshots'].some(isGiven))
+    throw usageError(`${toFlag(ofStore)} requires --repository or --from-repository.`);
+}
+
+/** Scripts pass some global flags to every command, so those that `init` cannot use are reported but not refused. */
+export function warnOfIgnoredFlags({ reporter }: Cli, options: Options, driver: 'native' | 'restate'): void {
+  if (options.text('config') !== undefined && options.text('out') !== undefined)
+    reporter.warn('--config has no effect, because --out names the file to write.');
+  if (options.text('cluster') !== undefined)
+    reporter.warn('--cluster has no effect, because the file describes one cluster. --name sets its name.');
+  if (options.text('chainCache') !== undefined && driver === 'restate')
+    reporter.warn('--chain-cache has no effect on a Restate cluster.');
+}
+
+/** Parses a repeatable option of the form `ID=VALUE`. */
+export function parseByServer(options: Options, name: string, form: string): Map<ServerId, string> {
+  const values = new Map<ServerId, string>();
+  for (const text of options.texts(name)) {
+    const [, id, value] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+    if (id === undefined || value === undefined) throw usageError(`--${name} takes ID=${form}.`);
+    if ((values.get(serverId(id)) ?? value) !== value) throw usageError(`--${name} names ${id} twice.`);
+    values.set(serverId(id), value);
+  }
+  return values;
+}

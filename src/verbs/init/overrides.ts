@@ -1,0 +1,115 @@
+import type { Cli, Files } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { sameAddress } from '../../core/restate/setEvidence.ts';
+import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../../engines/config/config.ts';
+import { draftMetaStore } from '../../engines/config/draft.ts';
+import type { ConfigEdit } from '../../engines/configEdits.ts';
+import { listOf } from '../../plans/text.ts';
+import { parseByServer } from './flags.ts';
+import { readMetaStore } from './native.ts';
+import { parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';
+import { outputFile, pathInConfig } from './write.ts';
+
+/** Lists the changes that make a saved configuration work on this machine. `access` is how it reached the repository. */
+export async function listOverrides(
+  app: Cli & Files,
+  options: Options,
+  saved: AnyConfig,
+  access: RepositoryConfig,
+): Promise<ConfigEdit[]> {
+  return [
+    ...overrideLocation(saved, access),
+    ...(await overrideKeys(app, options, saved, access)),
+    ...(saved.driver === 'native'
+      ? overrideNative(app, options, saved)
+      : overrideRestate(app, options, saved)),
+  ];
+}
+
+function overrideLocation(saved: AnyConfig, { url, endpoint }: RepositoryConfig): ConfigEdit[] {
+  const { repository: before } = saved;
+  const snapshots = saved.driver === 'restate' ? saved.partitionSnapshots : undefined;
+  // The saved store and its encryption key belong to the saved URL, not to a copy of the repository.
+  const isCopy = before !== undefined && before.url.replace(/\/+$/, '') !== url.replace(/\/+$/, '');
+  const outdated = isCopy ? ['endpoint', 'region', 'pathStyle', 'encryption', 'retention'] : [];
+  const sharesStore = !isCopy && snapshots?.endpoint !== undefined && snapshots.endpoint === before?.endpoint;
+  return listOf<ConfigEdit>(
+    (before === undefined || isCopy) && [['repository', 'url'], url],
+    ...outdated.map((key): ConfigEdit => [['repository', key], undefined]),
+    sharesStore && endpoint !== undefined && [['partitionSnapshots', 'endpoint'], endpoint],
+  );
+}
+
+async function overrideKeys(
+  app: Cli & Files,
+  options: Options,
+  { repository }: AnyConfig,
+  { keys }: RepositoryConfig,
+): Promise<ConfigEdit[]> {
+  if (keys === undefined) return [];
+  const before = repository?.keys;
+  const directory = outputFile(app, options).replace(/[^/]*$/, '');
+  const resolve = (path: string): string => app.absolute(/^[/~$]/.test(path) ? path : `${directory}${path}`);
+  const replace = (name: 'file' | 'identity', given: string | undefined): ConfigEdit | false =>
+    given !== undefined &&
+    app.absolute(given) !== resolve(before?.[name] ?? '') && [
+      ['repository', 'keys', name],
+      pathInConfig(app, options, given),
+    ];
+  const keyFile = options.texts('repoKey').find((key) => !key.startsWith('ed25519:'));
+  const isKeyLost =
+    keyFile === undefined &&
+    before?.file !== undefined &&
+    !/^~|\$\{/.test(before.file) &&
+    !(await app.exists(resolve(before.file)));
+  if (isKeyLost)
+    app.reporter.warn(
+      `The private key ${before?.file} is not on this machine, so the configuration can only read the repository. A restore also writes to it: set \`repository.keys.file\` first.`,
+    );
+  return listOf<ConfigEdit>(
+    [['repository', 'keys', 'trusted'], [...new Set([...(before?.trusted ?? []), ...keys.trusted])]],
+    replace('file', keyFile),
+    isKeyLost && [['repository', 'keys', 'file'], undefined],
+    replace('identity', options.text('repoIdentity')),
+  );
+}
+
+function overrideNative(app: Cli & Files, options: Options, { logServers }: Config): ConfigEdit[] {
+  const ofServers = (name: string, form: string, key: string): ConfigEdit[] =>
+    [...parseByServer(options, name, form)].map(([id, value]) => {
+      const index = logServers.findIndex((server) => server.id === id);
+      if (index < 0)
+        throw usageError(`--${name} names ${id}, but the saved configuration has no such server.`);
+      return [['logServers', index, key], value];
+    });
+  return [
+    ...(options.flag('new') ? [[['cluster', 'id'], app.random.uuid()] as const] : []),
+    ...ofServers('server', 'URL', 'url'),
+    ...ofServers('location', 'REGION/ZONE/RACK', 'location'),
+    ...options
+      .texts('metastore')
+      .map((text): ConfigEdit => [['metaStore'], draftMetaStore(readMetaStore(text))]),
+    ...['tokenFile', 'caFile'].flatMap((name) =>
+      options.texts(name).map((given): ConfigEdit => [[name], pathInConfig(app, options, given)]),
+    ),
+  ];
+}
+
+function overrideRestate(app: Files, options: Options, { nodes, metaStore }: RestateConfig): ConfigEdit[] {
+  const addresses = options
+    .text('address')
+    ?.split(',')
+    .map((text) => parseAddress(text, '--address'));
+  const remaining = nodes.filter((node) => addresses?.some((address) => sameAddress(address, node.address)));
+  const etcd = options.texts('etcd');
+  return listOf<ConfigEdit>(
+    addresses && [['addresses'], addresses],
+    addresses && remaining.length < nodes.length && [['nodes'], remaining.length > 0 ? remaining : undefined],
+    etcd.length > 0 &&
+      (metaStore.kind === 'etcd'
+        ? [['metaStore', 'endpoints'], etcd]
+        : [['metaStore'], { kind: 'etcd', endpoints: etcd }]),
+    ...Object.entries(parseRoutes(options)).map(([from, to]): ConfigEdit => [['dial', from], to]),
+    ...Object.entries(readTlsFiles(app, options)).map(([name, path]): ConfigEdit => [[name], path]),
+  );
+}

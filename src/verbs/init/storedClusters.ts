@@ -1,0 +1,139 @@
+import type { Cli, Endpoints, Files } from '../../cli/app.ts';
+import { type Options, usageError } from '../../cli/options.ts';
+import { momentText } from '../../cli/text.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { DrError } from '../../core/errors.ts';
+import type { NodesConfiguration } from '../../core/restate/values.ts';
+import type { RepositoryConfig } from '../../engines/config/config.ts';
+import { parseConfigText } from '../../engines/config/parse.ts';
+import { extractCluster } from '../../engines/configEdits.ts';
+import { listCurrentClusters, readNewestRegisters } from '../../engines/restate/backedUp.ts';
+import { loadRestateConfig } from '../../engines/restate/savedConfig.ts';
+import { readPrivateKey } from '../../engines/signing.ts';
+import type { Repository } from '../../repository/Repository.ts';
+import { SetBackups } from '../../repository/registerSets.ts';
+import { keyless } from '../../repository/signed/keyless.ts';
+import { clustersIn, loadConfig, type SavedConfig } from '../../repository/snapshots/identity.ts';
+
+export type Driver = 'native' | 'restate';
+
+/** A cluster that has backups in a repository. */
+export interface StoredCluster {
+  readonly driver: Driver;
+  /** The id of a native cluster, or the fingerprint of a Restate cluster. */
+  readonly id: string;
+  readonly name?: string;
+  /** The configuration that was saved last, reduced to this cluster. */
+  readonly saved?: SavedConfig;
+  /** Restate only: the nodes in the newest backup. */
+  readonly nodes?: NodesConfiguration;
+}
+
+export interface Found {
+  readonly repository: Repository;
+  /** The settings with which the repository was opened. */
+  readonly access: RepositoryConfig;
+  readonly cluster: StoredCluster;
+}
+
+/** Opens the repository of `--from-repository`, and selects the cluster to recover. */
+export async function findStoredCluster(
+  app: Cli & Files & Endpoints,
+  options: Options,
+  driver: Driver | undefined,
+): Promise<Found> {
+  const access = await resolveRepository(app, options);
+  const id = options.text('clusterId')?.toLowerCase();
+  // The lost configuration may have had `retention`. If the repository looks empty, this therefore also reads the
+  // object versions that delete markers hide.
+  const versioned: RepositoryConfig = { ...access, retention: { mode: 'governance', days: 36_500 } };
+  for (const config of [access, versioned]) {
+    const repository = keyless(await app.openRepository(config));
+    const all = await listClusters(app, repository, id);
+    if (all.length > 0)
+      return {
+        repository,
+        access,
+        cluster: choose(repository, all, { driver, id, name: options.text('name') }),
+      };
+  }
+  throw usageError(`${access.url} holds no backup of any cluster. Check the URL, including its prefix.`);
+}
+
+async function resolveRepository(app: Files, options: Options): Promise<RepositoryConfig> {
+  const endpoint = options.text('repoEndpoint');
+  const key = options.text('repoKey');
+  const trusted =
+    key?.startsWith('ed25519:') === false ? (await readPrivateKey(app.absolute(key))).text : key;
+  const identity = options.text('repoIdentity');
+  if (identity !== undefined && trusted === undefined)
+    throw usageError('An encrypted repository is also signed: pass its key with --repo-key.');
+  return {
+    ...(trusted && { keys: { trusted: [trusted], ...(identity && { identity: app.absolute(identity) }) } }),
+    url: options.required('fromRepository'),
+    mode: 'best-effort',
+    ...(endpoint !== undefined && { endpoint, pathStyle: true }),
+    ...omitUndefined({ region: options.text('repoRegion') }),
+  };
+}
+
+/** A Restate cluster that a restore has replaced is listed only if it is `wanted`. */
+async function listClusters(app: Cli, repository: Repository, wanted?: string): Promise<StoredCluster[]> {
+  const native = (await clustersIn(repository)).map(async (id): Promise<StoredCluster> => {
+    const saved = reduce(await loadConfig({ repository, clusterId: id }), { id });
+    return { driver: 'native', id, ...omitUndefined({ saved, name: saved && readName(saved) }) };
+  });
+  const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
+  const listRestate = async (): Promise<StoredCluster[]> => {
+    const named = (await backups.clusters()).filter((one) => String(one) === wanted);
+    const fingerprints =
+      named.length > 0 ? named : (await listCurrentClusters(backups)).map(({ fingerprint }) => fingerprint);
+    return await Promise.all(fingerprints.map((fingerprint) => describeRestate(backups, fingerprint)));
+  };
+  return (await Promise.all([Promise.all(native), listRestate()])).flat();
+}
+
+async function describeRestate(backups: SetBackups, fingerprint: bigint): Promise<StoredCluster> {
+  const nodes = (await readNewestRegisters(backups, fingerprint))?.nodes;
+  const identity = { id: String(fingerprint), ...omitUndefined({ name: nodes?.clusterName }) };
+  const saved = reduce(await loadRestateConfig(backups.repository, fingerprint), identity);
+  return { driver: 'restate', ...identity, ...omitUndefined({ saved, nodes }) };
+}
+
+function reduce(
+  saved: SavedConfig | undefined,
+  identity: Parameters<typeof extractCluster>[1],
+): SavedConfig | undefined {
+  return saved && { savedAt: saved.savedAt, text: extractCluster(saved.text, identity) };
+}
+
+/** An invalid configuration of one cluster must not prevent the recovery of another. */
+function readName({ text }: SavedConfig): string | undefined {
+  try {
+    return parseConfigText(text, 'the saved configuration').cluster.name;
+  } catch (error) {
+    if (error instanceof DrError) return undefined;
+    throw error;
+  }
+}
+
+function choose(
+  { url }: Repository,
+  all: readonly StoredCluster[],
+  wanted: Readonly<Record<'driver' | 'id' | 'name', string | undefined>>,
+): StoredCluster {
+  const matching = all.filter((cluster) =>
+    (['driver', 'id', 'name'] as const).every((key) => (wanted[key] ?? cluster[key]) === cluster[key]),
+  );
+  const [only, ...others] = matching;
+  if (only !== undefined && others.length === 0) return only;
+  throw usageError(
+    only === undefined
+      ? `No cluster in ${url} matches --driver, --new, --name and --cluster-id. It holds ${all.map(describe).join('; ')}.`
+      : `${url} holds several clusters: ${matching.map(describe).join('; ')}. Select one with --cluster-id.`,
+  );
+}
+
+function describe({ driver, id, name = 'unknown name', saved }: StoredCluster): string {
+  return `${id} (${name}, ${driver}${saved ? `, configuration of ${momentText(saved.savedAt)}` : ''})`;
+}

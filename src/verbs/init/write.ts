@@ -1,0 +1,54 @@
+import type { Cli, Files } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import type { AnyConfig } from '../../engines/config/config.ts';
+import { parseConfigText } from '../../engines/config/parse.ts';
+import { type ConfigEdit, editConfig } from '../../engines/configEdits.ts';
+import { warnOfIgnoredFlags } from './flags.ts';
+
+export function outputFile(app: Files, options: Options): string {
+  return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');
+}
+
+/** Files next to the configuration get relative paths, so that the directory can be copied to other machines. */
+export function pathInConfig(app: Files, options: Options, given: string): string {
+  const directory = outputFile(app, options).replace(/[^/]*$/, '');
+  const path = app.absolute(given);
+  return path.startsWith(directory) ? path.slice(directory.length) : path;
+}
+
+/** Adds the settings that flags give in every mode. Throws `E_CONFIG` if the next command would reject the result. */
+export function completeConfig(
+  app: Cli & Files,
+  options: Options,
+  draft: string,
+): { readonly text: string; readonly config: AnyConfig } {
+  const file = outputFile(app, options);
+  const { driver, repository } = parseConfigText(draft, file);
+  warnOfIgnoredFlags(app, options, driver);
+  const path = (name: string): string | undefined =>
+    options.texts(name).map((given) => pathInConfig(app, options, given))[0];
+  const store = omitUndefined({ endpoint: options.text('repoEndpoint'), region: options.text('repoRegion') });
+  const snapshots = options.text('partitionSnapshots');
+  const edits: ConfigEdit[] = [
+    [['stateDir'], path('stateDir')],
+    [['chainCacheDir'], driver === 'native' ? path('chainCache') : undefined],
+    [['timeouts', 'requestMs'], options.count('requestTimeout', 1)],
+    [['partitionSnapshots'], snapshots && { url: snapshots, ...(snapshots.startsWith('s3:') && store) }],
+    ...Object.entries(repository ? store : {}).map(
+      ([key, value]): ConfigEdit => [['repository', key], value],
+    ),
+  ];
+  const text = editConfig(
+    draft,
+    edits.filter(([, value]) => value !== undefined),
+  );
+  return { text, config: parseConfigText(text, file) };
+}
+
+/** Writes a new configuration file, and returns its path. */
+export async function writeConfig(app: Cli & Files, options: Options, draft: string): Promise<string> {
+  const file = outputFile(app, options);
+  await app.writeNewText(file, completeConfig(app, options, draft).text);
+  return file;
+}
