@@ -21,6 +21,7 @@ import { rebuild } from './rebuild.ts';
 import { reconfigure } from './reconfigure.ts';
 import { restateArchive } from './restateArchive.ts';
 import { restateAssess } from './restateAssess.ts';
+import { restateLink } from './restateLink.ts';
 import { restateRestore } from './restateRestore.ts';
 import { restorePoint } from './restorePoint.ts';
 import { rto } from './rto.ts';
@@ -57,6 +58,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   restateRestore,
   signing,
   restateArchive,
+  restateLink,
   restateAssess,
 ];
 
