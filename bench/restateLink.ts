@@ -98,6 +98,7 @@ async function archive(setting: Setting, backlog: Backlog): Promise<{ rate: numb
   const follower = await RestateFollower.start(setting, file);
   const rate = (1_000 * megabytes) / (performance.now() - began);
   const peak = readPeakMegabytes(follower.pid);
+  setting.say(`${rate.toFixed(1)} MB/s, ${peak.toFixed(0)} MB`);
   await follower.stop();
   return { rate, peak };
 }

@@ -41,6 +41,8 @@ export interface RecordBatch {
   readonly next: bigint;
   /** The last trimmed offset, if the range begins with trimmed records. */
   readonly trimmedTo?: bigint;
+  /** Whether the size limit ended the read. */
+  readonly isFull?: boolean;
 }
 
 /** The records of a cluster's logs, on nodes that have joined it. Throws `NotOffered` if a node speaks an unsupported protocol. */
@@ -53,6 +55,11 @@ export interface RecordAccess {
       readonly from: bigint;
       readonly to: bigint;
       readonly maxBytes?: number;
+      /**
+       * The size of the record before `from`. If it is given, the limit is strict: a first record that exceeds it is not
+       * returned either, provided that the log-server holds the previous record.
+       */
+      readonly previousBytes?: number;
     },
   ): Promise<RecordBatch>;
   /**

@@ -146,10 +146,15 @@ export class HistoryWriter {
   async #writeChunk(runs: readonly Run[]): Promise<void> {
     const logId = runs[0]?.logId ?? 0;
     const { from, to, oldest, newest } = joinSpans(runs);
-    const run = { logId, from, to, oldest, newest, bytes: Buffer.concat(runs.map(({ bytes }) => bytes)) };
+    const run = { logId, from, to, oldest, newest, bytes: joinBytes(runs) };
     const key = this.#keys.chunk(logId, run);
     await this.#repository.putIfAbsent(key, await encodeRecordObject(key, { runs: [run] }));
   }
+}
+
+/** A single run may hold a large record, and is not copied. */
+function joinBytes(runs: readonly Run[]): Buffer {
+  return runs.length === 1 && runs[0] ? runs[0].bytes : Buffer.concat(runs.map(({ bytes }) => bytes));
 }
 
 /** Yields the batches under the checkpoints before the two newest ones, and then those checkpoints, oldest first. */

@@ -1,9 +1,11 @@
 import { createHash } from 'node:crypto';
+import { finished } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { deflateRaw, deflateRawSync, inflateRaw } from 'node:zlib';
+import { createDeflateRaw, deflateRawSync, inflateRaw } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toJson } from '../../core/codec/common.ts';
+import { sumBy } from '../../core/compare.ts';
 import { isPortError, UnknownVersion } from '../../core/errors.ts';
 import { capital } from '../../core/logNames.ts';
 import type { History, Progress } from '../../core/restate/history.ts';
@@ -140,12 +142,20 @@ export async function encodeRecordObject(key: string, { runs, progress }: Record
   const head = Buffer.from(toJson({ schemaVersion: 1, key, runs: described, progress }));
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32BE(head.length);
-  const content = Buffer.concat([length, head, ...runs.map(({ bytes }) => bytes)]);
-  const deflated =
-    content.length < INLINE_BYTES
-      ? deflateRawSync(content, { level: DEFLATE.level })
-      : await promisify(deflateRaw)(content, DEFLATE);
-  return Buffer.concat([MAGIC, deflated, createHash('sha256').update(MAGIC).update(deflated).digest()]);
+  const parts = [MAGIC, ...(await deflateParts([length, head, ...runs.map(({ bytes }) => bytes)]))];
+  const digest = parts.reduce((hash, part) => hash.update(part), createHash('sha256')).digest();
+  return Buffer.concat([...parts, digest]);
+}
+
+/** Large content is not joined, because every copy of a large record adds to the follower's peak memory. */
+async function deflateParts(parts: readonly Buffer[]): Promise<Buffer[]> {
+  if (sumBy(parts, ({ length }) => length) < INLINE_BYTES)
+    return [deflateRawSync(Buffer.concat(parts), { level: DEFLATE.level })];
+  const [deflate, deflated] = [createDeflateRaw(DEFLATE), [] as Buffer[]];
+  deflate.on('data', (part: Buffer) => deflated.push(part));
+  for (const part of parts) deflate.write(part);
+  await finished(deflate.end());
+  return deflated;
 }
 
 /** Returns `undefined` if the object does not exist. Throws `UnknownVersion` if it is intact but cannot be understood. */

@@ -81,12 +81,12 @@ export function joinSpans(spans: readonly TimedSpan[]): TimedSpan {
   }));
 }
 
-/** Splits consecutive runs into groups. A group ends after the run that brings it to `bytes`. */
+/** Splits consecutive runs into groups. A group ends after the run that brings it to `bytes`, and a larger run is alone. */
 export function groupRuns(runs: readonly Run[], bytes: number): Run[][] {
   const groups: Run[][] = [];
   let size = bytes;
   for (const run of runs) {
-    if (size >= bytes) {
+    if (size >= bytes || run.bytes.length >= bytes) {
       groups.push([]);
       size = 0;
     }

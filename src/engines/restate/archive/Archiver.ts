@@ -15,6 +15,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../../system/ports.ts';
 import type { ExpectedOwner } from '../backup.ts';
 import type { RestateCluster } from '../Cluster.ts';
+import { LargeRecordLane } from '../fabric/LargeRecordLane.ts';
 import { type ClusterView, ClusterWatch } from './ClusterWatch.ts';
 import { Compactor } from './Compactor.ts';
 import { emptyExtent, type LogStep, LogTailer } from './LogTailer.ts';
@@ -146,11 +147,12 @@ export class Archiver {
   async #readLogs({ writer, tailers }: Session, view: ClusterView): Promise<Outcome[]> {
     const logIds = [...new Set([...view.logs.keys(), ...writer.history.logs.map(({ logId }) => logId)])];
     const maxBytes = Math.max(MIN_LOG_BYTES, Math.floor(ROUND_BYTES / logIds.length));
+    const lane = new LargeRecordLane();
     return await TaskPool.each(logIds, LOGS_AT_A_TIME, async (logId): Promise<Outcome> => {
       const tailer = tailers.get(logId) ?? new LogTailer(this.#deps, logId);
       tailers.set(logId, tailer);
       const before = findExtent(writer.history, logId) ?? emptyExtent(logId, [], 1n);
-      const step = await tailer.readOn(view, before, maxBytes);
+      const step = await tailer.readOn(view, before, maxBytes, lane);
       if (step.kind !== 'read') return { ...step, before };
       const { records, ...read } = step;
       return { ...read, before, ...(records.length > 0 && { run: encodeRun(logId, records) }) };

@@ -1,4 +1,4 @@
-import { largest, smallest } from '../../../core/compare.ts';
+import { largest, omitUndefined, smallest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, NotOffered } from '../../../core/errors.ts';
 import type { ArchivedRecord, LogExtent } from '../../../core/restate/history.ts';
 import type { StoredRecord } from '../../../core/restate/records.ts';
@@ -6,6 +6,7 @@ import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import { hedge, waitAtMost } from '../../../system/hedge.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { RestateCluster } from '../Cluster.ts';
+import type { LargeRecordLane, ReadLimits } from '../fabric/LargeRecordLane.ts';
 import type { ClusterView } from './ClusterWatch.ts';
 
 export interface TailerDeps {
@@ -41,6 +42,8 @@ interface LogletRead {
   readonly records: readonly StoredRecord[];
   readonly resumesAt?: bigint;
   readonly failure?: string;
+  /** Whether the size limit ended the read. */
+  readonly isFull?: boolean;
 }
 
 const HEDGE_MS = 400;
@@ -56,13 +59,20 @@ export class LogTailer {
   #preferred: number | undefined;
   /** The revision of the view in which the last archived record was compared with the cluster's. */
   #comparedIn: number | undefined;
+  /** The size of the last record that was read. */
+  #previousBytes = 0;
 
   constructor(deps: TailerDeps, logId: number) {
     this.#deps = deps;
     this.#logId = logId;
   }
 
-  async readOn(view: ClusterView, extent: LogExtent, maxBytes: number): Promise<LogStep> {
+  async readOn(
+    view: ClusterView,
+    extent: LogExtent,
+    maxBytes: number,
+    lane?: LargeRecordLane,
+  ): Promise<LogStep> {
     const segments = view.logs.get(this.#logId) ?? [];
     const [first] = segments;
     if (first !== undefined && first.base > extent.next) return { kind: 'gap', resumesAt: first.base };
@@ -78,11 +88,10 @@ export class LogTailer {
     let [reached, budget] = [extent, maxBytes];
     while (reached.next < committed && budget > 0) {
       const { loglet, end = committed } = locate(segments, reached.next);
-      const read = await this.#read(view, loglet, {
-        from: reached.next,
-        to: smallest(end, committed),
-        budget,
-      });
+      const range = { from: reached.next, to: smallest(end, committed) };
+      const ask = (limits: ReadLimits) => this.#read(view, loglet, { ...range, ...limits });
+      const read = await (lane?.read(ask, { budget, previousBytes: this.#previousBytes }) ?? ask({ budget }));
+      if (read === undefined) break;
       const newest = read.records.at(-1);
       if (newest === undefined) {
         if (read.resumesAt !== undefined && records.length === 0)
@@ -96,6 +105,8 @@ export class LogTailer {
       }
       const last = { createdAt: newest.createdAtNs, segmentIndex: loglet.index, segmentBase: loglet.base };
       reached = { ...extent, next: loglet.base + newest.offset, last };
+      this.#previousBytes = newest.body.length;
+      if (read.isFull) break;
     }
     const obstacle = isExact
       ? undefined
@@ -155,7 +166,7 @@ export class LogTailer {
   async #read(
     { reachable, nodes }: ClusterView,
     { logletId, base, nodeset }: Loglet,
-    wanted: { readonly from: bigint; readonly to: bigint; readonly budget: number },
+    wanted: { readonly from: bigint; readonly to: bigint } & ReadLimits,
   ): Promise<LogletRead> {
     const from = wanted.from - base + 1n;
     const range = {
@@ -163,12 +174,14 @@ export class LogTailer {
       from,
       to: smallest(wanted.to - base, from + MAX_RECORDS - 1n),
       maxBytes: wanted.budget,
+      ...omitUndefined({ previousBytes: wanted.previousBytes }),
     };
     const found = new Map<bigint, StoredRecord>();
     const answered = new Set<number>();
     let next = from;
     let trimmedTo = 0n;
     let failure: Error | undefined;
+    let isFull = false;
     const askNode = async (id: number, address: string): Promise<boolean> => {
       const batch = await attempt(() => this.#deps.cluster.records.read(address, { ...range, from: next }));
       if (isPortError(batch)) {
@@ -180,7 +193,8 @@ export class LogTailer {
       for (const record of batch.records) found.set(record.offset, record);
       while (found.has(next)) next += 1n;
       // Another node is asked only if this one has a hole.
-      const isDone = next > range.to || (batch.records.length > 0 && next >= batch.next);
+      isFull ||= batch.isFull === true && next >= batch.next;
+      const isDone = isFull || next > range.to || (batch.records.length > 0 && next >= batch.next);
       if (isDone) this.#preferred = id;
       return isDone;
     };
@@ -189,11 +203,11 @@ export class LogTailer {
       const address = reachable.get(id);
       return address === undefined ? [] : [() => askNode(id, address)];
     });
-    await hedge(this.#deps.clock, HEDGE_MS, attempts);
+    await hedge(this.#deps.clock, wanted.hedgeMs ?? HEDGE_MS, attempts);
     const records: StoredRecord[] = [];
     for (let record = found.get(from); record !== undefined; record = found.get(record.offset + 1n))
       records.push(record);
-    if (records.length > 0) return { records };
+    if (records.length > 0 || (isFull && trimmedTo < from)) return { records, isFull };
     if (trimmedTo >= from) return { records, resumesAt: smallest(base + trimmedTo, wanted.to) };
     if (failure instanceof NotOffered) throw failure;
     const mayReturn = (id: number): boolean =>

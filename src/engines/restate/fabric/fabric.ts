@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { largest } from '../../../core/compare.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { splitLogletId } from '../../../core/restate/loglets.ts';
 import type { NewRecord, StoredRecord } from '../../../core/restate/records.ts';
@@ -37,17 +38,19 @@ export class Fabric implements RecordAccess {
   }
 
   async read(...[address, range]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
-    const { logletId, from, to, maxBytes = READ_BYTES } = range;
+    const { logletId, from, to, maxBytes = READ_BYTES, previousBytes } = range;
+    // A log-server always returns the first record, whatever its size, so a strict read begins one record early.
+    const isStrict = previousBytes !== undefined && from > 1n;
     const fields: Field[] = [
       [1, requestHeader(logletId, 0n)],
-      [2, maxBytes],
-      [4, from],
+      [2, isStrict ? maxBytes + previousBytes : maxBytes],
+      [4, isStrict ? from - 1n : from],
       [5, to],
     ];
     const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false };
     const payload = encodeMessage(fields);
     const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
-    return decoded(address, () => decodeBatch(reply));
+    return decoded(address, () => decodeBatch(reply, range));
   }
 
   async askSequencer(address: string, logletId: bigint): ReturnType<RecordAccess['askSequencer']> {
@@ -202,14 +205,17 @@ export class Fabric implements RecordAccess {
   }
 }
 
-function decodeBatch(reply: Message): RecordBatch {
+function decodeBatch(reply: Message, { from, to }: { from: bigint; to: bigint }): RecordBatch {
   const records: StoredRecord[] = [];
   let trimmedTo: bigint | undefined;
+  let hasRecord = false;
   for (const entry of reply.messages(3)) {
     const item = entry.message(1);
     if (item.has(2)) trimmedTo = item.message(2).number(1);
     // Any other kind of item is a gap.
     if (!item.has(1)) continue;
+    hasRecord = true;
+    if (entry.number(0) < from) continue;
     const record = item.message(1);
     const createdAtNs = record.number(1);
     records.push({
@@ -220,7 +226,13 @@ function decodeBatch(reply: Message): RecordBatch {
       body: record.message(2).bytes(1),
     });
   }
-  return { records, next: reply.number(2), ...(trimmedTo !== undefined && { trimmedTo }) };
+  const [next, localTail] = [reply.number(2), reply.message(1).number(1)];
+  return {
+    records,
+    next: largest(next, from),
+    isFull: hasRecord && next <= to && next < localTail,
+    ...(trimmedTo !== undefined && trimmedTo >= from && { trimmedTo }),
+  };
 }
 
 /** The log-server takes all records below `committedTail` as committed. Zero means unknown. */
