@@ -21,6 +21,7 @@ import type { RestateCluster } from './Cluster.ts';
 import { decodeSnapshotFiles, type SnapshotFile } from './format/partitionSnapshots.ts';
 import { decodeSet } from './observeLogs.ts';
 import { readNewest } from './partitionSnapshots.ts';
+import { publishOrigins } from './revive/unlisted.ts';
 
 export interface BaseDeps {
   readonly cluster: RestateCluster;
@@ -113,6 +114,7 @@ export async function copySnapshots(
   const { partitionSnapshots: source, cluster, clock, signal } = deps;
   if (source === undefined) return [];
   const newest = (await bases.list()).at(-1);
+  if (newest === undefined) await publishOrigins(source, bases.repository);
   const previous = newest && (await bases.read(newest));
   const files = previous !== undefined && 'base' in previous ? listFiles(previous.base) : [];
   const known = new Map(files.map((file) => [file.identity, file]));
@@ -163,8 +165,9 @@ async function copySnapshot(copying: Copying, first: SourceSnapshot): Promise<Ba
     const { id, lsn, metadata, partitionId, path } = snapshot;
     try {
       const files: BaseFile[] = [];
-      for (const file of snapshot.files) {
-        const copied = await copyFile({ ...copying, known }, `${partitionId}/${path}/${file.name}`, file);
+      for (const { sharedKey, ...file } of snapshot.files) {
+        const key = `${partitionId}/${sharedKey ?? `${path}/${file.name}`}`;
+        const copied = await copyFile({ ...copying, known }, key, file);
         known.set(copied.identity, copied);
         files.push(copied);
       }

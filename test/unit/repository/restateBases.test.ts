@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { PARTITIONS } from '../../../src/core/restate/values.ts';
 import { takeBase } from '../../../src/engines/restate/base.ts';
 import { encodePartitionTable } from '../../../src/engines/restate/format/encode.ts';
+import { publishSnapshots, stageSnapshots } from '../../../src/engines/restate/revive/snapshots.ts';
 import { Bases } from '../../../src/repository/restateBases/Bases.ts';
 import { type Base, CHUNK_BYTES, listFiles } from '../../../src/repository/restateBases/format.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
@@ -12,7 +13,7 @@ import { FINGERPRINT } from '../../support/restate/evidence.ts';
 import { registersOfThree, standingCluster } from '../../support/restate/standingCluster.ts';
 
 /** A cluster with one partition, whose snapshots consist of the given files. */
-function setUp() {
+function setUp({ isIncremental = false } = {}) {
   const [repository, destination] = [new MemoryRepository(), new MemoryRepository()];
   const table = { version: 7, partitions: [{ id: 0, logId: 0, from: 0n, to: 2n ** 64n - 1n }] };
   const registers = new Map([
@@ -33,8 +34,11 @@ function setUp() {
         directory: path,
       }));
       const json = (value: object): Uint8Array => Buffer.from(JSON.stringify(value));
-      for (const [name, bytes] of Object.entries(files)) await destination.put(`0/${path}/${name}`, bytes);
-      await destination.put(`0/${path}/metadata.json`, json({ node_name: 'n1', files: listed }));
+      const keys = Object.keys(files).map((name) => [`/${name}`, `ssts/shared-${name}`]);
+      const shared = isIncremental && { file_keys: Object.fromEntries(keys) };
+      for (const [name, bytes] of Object.entries(files))
+        await destination.put(isIncremental ? `0/ssts/shared-${name}` : `0/${path}/${name}`, bytes);
+      await destination.put(`0/${path}/metadata.json`, json({ node_name: 'n1', files: listed, ...shared }));
       await destination.put('0/latest.json', json({ snapshot_id: path, min_applied_lsn: taken, path }));
     };
     const cluster = { ...standingCluster({ held: { 1: [] }, tail: 9n, registers }), snapshotPartition };
@@ -54,6 +58,20 @@ async function readFiles(bases: Bases, base: Base): Promise<string[]> {
   );
   return await Promise.all(files);
 }
+
+test('copies an incremental snapshot, and restores it as a full one', async () => {
+  const { take, bases } = setUp({ isIncremental: true });
+  const base = await take({ '1.sst': Buffer.from('data') });
+  const destination = new MemoryRepository();
+  const staging = { source: { bases, base }, destination, runId: 'run' };
+  await stageSnapshots(staging, { reporter: silentReporter, clock: realClock });
+  await publishSnapshots(staging, { name: 'lab', fingerprint: 2n });
+  const read = async (key: string) => Buffer.from((await destination.get(key)) ?? []).toString();
+  const { path } = JSON.parse(await read('0/latest.json'));
+  expect(await read(`0/${path}/1.sst`)).toBe('data');
+  expect(JSON.parse(await read(`0/${path}/metadata.json`))).not.toHaveProperty('file_keys');
+  expect(await bases.read(bases.refOf(base))).toHaveProperty('base');
+});
 
 test('a base holds each snapshot file, and the range of records that a restore needs', async () => {
   const { take, bases } = setUp();

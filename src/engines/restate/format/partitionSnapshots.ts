@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { firstProblem } from '../../../core/codec/common.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { formatJson, parseJson, recordIn } from './flexbuffers.ts';
 
@@ -45,10 +46,18 @@ export interface SnapshotFile {
   readonly bytes: number;
   /** Equal for the same file in two snapshots. It covers the node, and the file's name, size, keys and sequence numbers. */
   readonly identity: string;
+  /** Set for an incremental snapshot, which shares its files with others. It is relative to the partition's directory. */
+  readonly sharedKey?: string;
 }
 
 const metadataSchema = z.looseObject({
   node_name: z.string(),
+  file_keys: z
+    .record(
+      z.string(),
+      z.string().regex(/^\w[\w.-]*(\/\w[\w.-]*)*$/, 'unknown layout of an incremental snapshot'),
+    )
+    .default({}),
   files: z.array(
     z.looseObject({ name: z.string().regex(/^\/?[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$/), size: z.bigint() }),
   ),
@@ -63,6 +72,7 @@ export function decodeSnapshotFiles(bytes: Uint8Array): Decoded<SnapshotFile[]> 
     name: file.name.replace(/^\//, ''),
     bytes: Number(file.size),
     identity: sha256(Buffer.from(formatJson([metadata.value.node_name, file as Value]))),
+    ...omitUndefined({ sharedKey: metadata.value.file_keys[file.name] }),
   }));
   return { ok: true, value };
 }
@@ -78,7 +88,8 @@ export function encodeAdopted(
   { id, lsn, path }: PartitionSnapshot,
   owner: SnapshotOwner,
 ): { readonly metadata: Uint8Array; readonly latest: Uint8Array } {
-  const fields = recordIn(parseJson(original));
+  // The copy has all files in its own directory, even if the original was incremental.
+  const { file_keys: _shared, ...fields } = recordIn(parseJson(original));
   const identity = { cluster_name: owner.name, cluster_fingerprint: owner.fingerprint, snapshot_id: id };
   const reference = { snapshot_id: id, min_applied_lsn: lsn, created_at: fields.created_at ?? null, path };
   const latest = {
