@@ -202,14 +202,20 @@ export class SimulatedLogs {
     return (await this.#reach(address)) === 1 ? { tail: committed, sealed } : undefined;
   };
 
-  readonly #read: RecordAccess['read'] = async (address, { logletId, from, to, maxBytes = Infinity }) => {
+  /** Like a log-server, this exceeds the limit only for the first record, and not even then in a strict read. */
+  readonly #read: RecordAccess['read'] = async (address, range) => {
+    const { logletId, from, to, maxBytes = Infinity, previousBytes } = range;
     const id = await this.#reach(address);
     const { records: held, trimmed } = this.#loglet(logletId);
+    const isStrict =
+      previousBytes !== undefined && from - 1n > trimmed && held[Number(from) - 2]?.holders.includes(id);
     const records = [];
-    let [next, budget] = [from > trimmed ? from : trimmed + 1n, maxBytes];
-    for (; next <= to && next <= held.length && budget > 0; next += 1n) {
+    let [next, budget, isFull] = [from > trimmed ? from : trimmed + 1n, maxBytes, false];
+    for (; next <= to && next <= held.length; next += 1n) {
       const { createdAt, body, holders } = held[Number(next) - 1] as Held;
       if (!holders.includes(id)) continue;
+      isFull = body.length > budget && (isStrict === true || records.length > 0);
+      if (isFull) break;
       records.push({
         offset: next,
         createdAt: Number(createdAt / 1_000_000n),
@@ -219,6 +225,6 @@ export class SimulatedLogs {
       });
       budget -= body.length;
     }
-    return { records, next, ...(from <= trimmed && { trimmedTo: trimmed }) };
+    return { records, next, isFull, ...(from <= trimmed && { trimmedTo: trimmed }) };
   };
 }

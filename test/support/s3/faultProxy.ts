@@ -16,6 +16,8 @@ export class FaultProxy {
   writes = 0;
   /** Requests whose URL contains this string are refused. */
   refusing: string | undefined;
+  /** Denies every write, as a bucket does for read-only keys. */
+  isReadOnly = false;
   faults = 0;
   requests = 0;
   readonly #server: Server;
@@ -55,6 +57,12 @@ export class FaultProxy {
   /** Forwards the Host header unchanged, because the signature covers it. */
   #pass(incoming: IncomingMessage, outgoing: ServerResponse): void {
     const fate = this.#fate(incoming);
+    if (this.isReadOnly && incoming.method !== 'GET' && incoming.method !== 'HEAD') {
+      incoming
+        .resume()
+        .on('end', () => outgoing.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>'));
+      return;
+    }
     if (fate === 'refused') {
       incoming.resume().on('end', () => outgoing.writeHead(503).end());
       return;

@@ -41,6 +41,18 @@ class Setup {
   }
 }
 
+test('holds one large record at a time, however many logs have one', async () => {
+  const setup = await Setup.begun();
+  for (const logId of [0, 1]) {
+    setup.logs.append(logId, 1, { bytes: 9_000_000 });
+    setup.logs.append(logId, 2);
+  }
+  const first = await setup.archiver.runRound();
+  expect(first).toMatchObject({ records: 1, hasMore: true, obstacles: [] });
+  await setup.catchUp();
+  for (const logId of [0, 1]) expect(await setup.archived(logId)).toHaveLength(13);
+});
+
 test('archives committed records across reconfigurations, and none that is only stored', async () => {
   const setup = await Setup.begun();
   const { logs } = setup;

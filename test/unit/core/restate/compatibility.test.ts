@@ -1,0 +1,51 @@
+import { expect, test } from 'vitest';
+import {
+  type Candidate,
+  findIncompatibilities,
+  listVersionAssumptions,
+  type Requirements,
+} from '../../../../src/core/restate/compatibility.ts';
+
+const backup = (version: string, more: Partial<Requirements> = {}): Requirements => ({
+  versions: [version],
+  features: ['sharding'],
+  hasCompactSchema: false,
+  ...more,
+});
+const waiting = (protocol: number, features = ['sharding']): Candidate => ({
+  name: 'n1',
+  capabilities: { protocol, features },
+});
+const member = (version: string): Candidate => ({ name: 'n1', version });
+
+test.each([
+  ['the same version', backup('1.7.12'), waiting(3)],
+  ['the next minor version', backup('1.7.12'), member('1.8.1')],
+  ['the previous minor version', backup('1.8.1'), waiting(3)],
+  ['the compact encoding on 1.8', backup('1.8.1', { hasCompactSchema: true }), waiting(6)],
+  [
+    'a backup that still lists a node from before an upgrade',
+    backup('', { versions: ['1.6.2', '1.7.0'] }),
+    waiting(6),
+  ],
+  ['a backup without versions', backup('', { versions: [] }), waiting(6)],
+])('accepts %s', (_, needed, node) => {
+  expect(findIncompatibilities(needed, [node])).toEqual([]);
+});
+
+test.each([
+  [backup('1.8.1', { hasCompactSchema: true }), waiting(3), /compact encoding.*Run Restate 1\.8 on n1/],
+  [backup('', { versions: [], hasCompactSchema: true }), waiting(3), /compact encoding/],
+  [backup('1.6.2'), waiting(6), /skipping a minor version/],
+  [backup('1.7.12'), member('1.9.0'), /1\.9\.0 cannot load the data of Restate 1\.7/],
+  [backup('1.10.0'), member('1.8.1'), /Run Restate 1\.10 /],
+  [backup('1.7.12'), waiting(3, []), /lacks these features of the backup: sharding/],
+])('refuses incompatible nodes (%#)', (needed, node, problem) => {
+  expect(findIncompatibilities(needed, [node])).toEqual([expect.stringMatching(problem)]);
+});
+
+test('states an unknown version and a downgrade as assumptions', () => {
+  expect(listVersionAssumptions(backup('1.7.12'), [waiting(3), { name: 'stopped' }])).toEqual([]);
+  expect(listVersionAssumptions(backup('1.8.1'), [waiting(3)]).join()).toContain('downgrade');
+  expect(listVersionAssumptions(backup('', { versions: [] }), []).join()).toContain('does not record');
+});
