@@ -10,6 +10,7 @@ import {
   readRetention,
   updateRetention,
 } from '../repository/retentionPolicy.ts';
+import { unlessSigned } from '../repository/signed/keyless.ts';
 import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
 import { Semaphore } from '../system/concurrency.ts';
 import type { Clock, Reporter } from '../system/ports.ts';
@@ -108,7 +109,7 @@ export class FollowerRetention {
     const { keepPoints, keepPointsForMs } = { ...DEFAULTS, ...given };
     const lockedMs = lockedDays === undefined ? 0 : (lockedDays + 1) * DAY_MS;
     const expiry = clock.now() - Math.max(keepPointsForMs, lockedMs) - pointsEveryMs - LATE_MS;
-    const points = (await new RestorePoints(repository).list()).filter(
+    const points = (await unlessSigned(new RestorePoints(repository).list())).filter(
       ({ cluster, name }) => clusters.includes(cluster) && name === undefined,
     );
     // A follower creates a point before it deletes the oldest, so one more than the limit may exist.

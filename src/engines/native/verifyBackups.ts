@@ -13,6 +13,7 @@ import { archiveReportSchema } from '../restate/archive/summary.ts';
 import { branchReportSchema } from '../restate/branchReport.ts';
 
 import { neededByPoints } from '../restorePoints.ts';
+import { sourceReportSchema } from './sourceReport.ts';
 
 const historyProblemSchema = z.object({
   kind: z.enum([
@@ -40,7 +41,7 @@ export const dataVerdictSchema = z.object({
   bytes: z.number(),
 });
 
-export const backupsVerifyResultSchema = z.object({
+const clusterVerdictSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
   logs: z.array(
@@ -57,6 +58,11 @@ export const backupsVerifyResultSchema = z.object({
       data: dataVerdictSchema.exactOptional(),
     }),
   ),
+});
+
+export const backupsVerifyResultSchema = clusterVerdictSchema.extend({
+  /** Native only: the clusters that this one was restored from, newest first. */
+  sources: z.array(sourceReportSchema.extend({ logs: clusterVerdictSchema.shape.logs })).exactOptional(),
   /** Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing object. */
   restate: archiveVerdictSchema
     .extend({

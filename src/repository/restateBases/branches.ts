@@ -2,6 +2,7 @@ import { DrError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Repository } from '../Repository.ts';
 import type { SetBackups } from '../registerSets.ts';
+import { unlessSigned } from '../signed/keyless.ts';
 import { type Origin, originKey, readOrigin } from './origins.ts';
 
 /**
@@ -37,7 +38,9 @@ export async function listFamily(backups: SetBackups, current: bigint): Promise<
   const family = (await listAncestry(backups.repository, current)).toReversed();
   const isMember = (fingerprint: string | bigint): boolean =>
     family.some((branch) => branch.fingerprint === BigInt(fingerprint));
-  const fingerprints = (await backups.clusters()).filter((fingerprint) => !isMember(fingerprint));
+  const fingerprints = (await unlessSigned(backups.clusters())).filter(
+    (fingerprint) => !isMember(fingerprint),
+  );
   const others = await TaskPool.each(fingerprints, PARALLEL_REQUESTS, (fingerprint) =>
     readBranch(backups.repository, fingerprint),
   );

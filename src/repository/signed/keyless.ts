@@ -34,6 +34,18 @@ function clusterIn(name: string): string | undefined {
   return /^[^/]+\/([^/]+)\//.exec(name)?.[1];
 }
 
+/**
+ * For a listing that looks for other clusters' objects. If all that it finds is signed with their own keys, it is empty.
+ */
+export async function unlessSigned<T>(listing: Promise<T[]>): Promise<T[]> {
+  try {
+    return await listing;
+  } catch (error) {
+    if (error instanceof DrError && error.code === 'E_CONFIG') return [];
+    throw error;
+  }
+}
+
 export function isSigned({ url }: Repository): DrError {
   return new DrError('E_CONFIG', {
     message: `${url} is signed, but the configuration has no keys. Nothing was written to it.`,

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { generationSchema, positionSchema } from '../../core/codec/common.ts';
 import { logDataBackupSchema } from '../../engines/native/backupData.ts';
+import { sourceReportSchema } from '../../engines/native/sourceReport.ts';
 import { archiveReportSchema, logRangeSchema } from '../../engines/restate/archive/summary.ts';
 import { registersBackupSchema } from '../../engines/restate/backup.ts';
 import { branchReportSchema } from '../../engines/restate/branchReport.ts';
@@ -90,6 +91,10 @@ const branchListSchema = z.object({
 export const backupsListResultSchema = branchListSchema.extend({
   /** The retention that the repository stores for this cluster. */
   retention: retentionPolicySchema.exactOptional(),
+  /** Native only: the clusters that this one was restored from, newest first. */
+  sources: z
+    .array(sourceReportSchema.extend({ snapshots: branchListSchema.shape.snapshots }))
+    .exactOptional(),
   /** Restate only: the cluster's whole history, oldest first. The fields above describe the current branch. */
   branches: z
     .array(branchListSchema.pick({ snapshots: true, archive: true }).extend(branchReportSchema.shape))

@@ -4,6 +4,7 @@ import type { BranchReport } from '../../engines/restate/branchReport.ts';
 import { findOnlyTip, listFamily } from '../../repository/restateBases/branches.ts';
 import type { ArchiveProblem } from '../../repository/restateRecords/format.ts';
 import { listRetainedBranches } from '../../repository/restateRecords/pruneBranches.ts';
+import { unlessSigned } from '../../repository/signed/keyless.ts';
 import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
 
 export interface FoundBranch {
@@ -22,7 +23,7 @@ export async function findCurrentBranch({ backups, expected }: SetBackupDeps): P
 export async function findBranches({ backups }: SetBackupDeps, current: bigint): Promise<FoundBranch[]> {
   const family = await listFamily(backups, current);
   const retained = family.length === 1 ? family : await listRetainedBranches(backups, current);
-  const points = await new RestorePoints(backups.repository).list();
+  const points = await unlessSigned(new RestorePoints(backups.repository).list());
   return family.map(({ fingerprint, origin, damage }) => {
     const name = String(fingerprint);
     const isRetained = retained.some((branch) => branch.fingerprint === fingerprint);

@@ -28,6 +28,7 @@ import type {
 import { branchesText, findBranches, findCurrentBranch } from './branches.ts';
 import { archiveText } from './restate.ts';
 import { readStoredRetention, retentionText } from './retention.ts';
+import { findSources, sourcesText } from './sources.ts';
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
 export const backupsListCommand: Command<Cli & Clusters> = async (app, _, options) => {
@@ -35,17 +36,30 @@ export const backupsListCommand: Command<Cli & Clusters> = async (app, _, option
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await listRestate(app, connection);
   const deps = backupDeps(connection);
-  const listing = await listBackups(deps, logs.length === 0 ? {} : { logs });
-  const stored = await readStoredRetention(deps.snapshots.repository, connection.cluster.clusterId);
-  const result: BackupsListResult = { ...listing, retention: stored.policy };
+  const selected = logs.length === 0 ? {} : { logs };
+  const listing = await listBackups(deps, selected);
+  const { clusterId } = connection.cluster;
+  const stored = await readStoredRetention(deps.snapshots.repository, clusterId);
+  const sources: NonNullable<BackupsListResult['sources']> = [];
+  for (const source of await findSources(connection))
+    sources.push({ ...source.report, snapshots: (await listBackups(source.deps, selected)).snapshots });
+  const result: BackupsListResult = {
+    ...listing,
+    retention: stored.policy,
+    ...(sources.length > 0 && { sources }),
+  };
+  const describe = (cluster: Listed): string =>
+    cluster.snapshots.length === 0
+      ? `${result.repository} holds no snapshot of this cluster.`
+      : snapshotTable(app, cluster, 'segments');
   app.out.result(result, () => {
-    if (result.snapshots.length === 0) return `${result.repository} holds no snapshot of this cluster.`;
     const fences = result.fences.map(
       ({ logId: log, recovery }) => `log ${log} was fenced by recovery ${describeGeneration(recovery)}`,
     );
-    return [snapshotTable(app, result, 'segments'), ...fences, ...retentionText(stored)].join('\n');
+    const text = [describe(result), ...fences, ...retentionText(stored)].join('\n');
+    return sourcesText({ clusterId, text }, sources, describe);
   });
-  return isDamaged(result) || stored.damage !== undefined ? EXIT.attention : EXIT.done;
+  return [result, ...sources].some(isDamaged) || stored.damage !== undefined ? EXIT.attention : EXIT.done;
 };
 
 async function listRestate(app: Cli, connection: RestateConnection): Promise<ExitCode> {

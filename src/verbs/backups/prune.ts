@@ -17,6 +17,7 @@ import type { BackupsPruneResult } from '../backup/results.ts';
 import { namedData, prunableData } from './pruneData.ts';
 import { pruneRestate } from './pruneRestate.ts';
 import { choosePruneRetention, countedFromText } from './retention.ts';
+import { findSources } from './sources.ts';
 
 const DAY_MS = 86_400_000;
 /** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
@@ -59,6 +60,7 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
     ...(skipped === undefined ? [] : [`SKIPPED log ${logId}: ${skipped}`]),
     ...(dataSkipped === undefined ? [] : [`SKIPPED the entries of log ${logId}: ${dataSkipped}`]),
   ]);
+  const sources = await findSources(connection);
   const result = isConfirmed
     ? await applyPrune(deps, plan, archive)
     : describePrune(plan, { applied: false });
@@ -75,6 +77,10 @@ export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, optio
         app.out.table(['log', 'kept', result.applied ? 'deleted' : 'to delete'], rows),
         ...truncateLines(reasons),
         ...countedFromText(countedFrom, now),
+        ...sources.map(
+          ({ clusterId }) =>
+            `The backups of the earlier cluster ${clusterId} are pruned only with its own configuration.`,
+        ),
         ...(result.applied ? [] : [message]),
       ].join('\n');
     },

@@ -65,11 +65,15 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
     );
   }
   // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be needed.
-  const whole = new Set(all.flatMap((named) => (named.kind === 'segment' ? [named.logletId] : [])));
+  const ends = new Map(
+    all.flatMap((named) => (named.kind === 'segment' ? [[named.logletId, named.ref.end] as const] : [])),
+  );
   return all.map((named) => {
     const shas = needed.get(named.logletId);
     const isNamed =
       named.kind !== 'object' || shas === undefined || shas === 'all' || shas.has(named.object.sha256);
-    return { named, superfluous: !isNamed && whole.has(named.logletId) };
+    // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only copy.
+    const isInside = named.kind === 'object' && named.object.to <= (ends.get(named.logletId) ?? -1n);
+    return { named, superfluous: !isNamed && isInside };
   });
 }

@@ -1,10 +1,17 @@
 import type { Cli, Clusters, Command } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
 import { backupDeps, dataDeps } from '../../engines/backups.ts';
-import { type LogVerdict, verifyBackups } from '../../engines/native/verifyBackups.ts';
+import {
+  type BackupsVerifyResult,
+  type LogVerdict,
+  verifyBackups,
+} from '../../engines/native/verifyBackups.ts';
 import { byLogs, truncateLines } from '../../plans/text.ts';
+import { LogArchive } from '../../repository/data/LogArchive.ts';
 import { verifyRestate } from './restate.ts';
+import { findSources, sourcesText } from './sources.ts';
 
 /** Labels for how the MetaStore compares with the newest snapshot. */
 const REGISTER = {
@@ -27,42 +34,53 @@ export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, opti
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
-  const result = await verifyBackups(backupDeps(connection), {
-    ...(logs.length > 0 && { logs }),
-    ...(options.flag('data') && { archive: dataDeps(connection).archive }),
-  });
-  app.out.result(result, () => {
-    if (result.logs.length === 0)
-      return `${result.repository} holds no snapshot of this cluster. Run \`vlog-dr backup\` to back up every log.`;
-    const stateOf = ({ problems, newest }: LogVerdict) => {
-      if (problems.length > 0) return `${problems.length} problems`;
-      return newest === null ? 'NO SNAPSHOT' : 'ok';
-    };
-    const rows = result.logs.map((log) => [
-      log.logId,
-      String(log.snapshots),
-      log.newest ?? 'none',
-      REGISTER[log.register],
-      ...(log.data ? [`${log.data.objects} (${log.data.bytes} bytes)`] : []),
-      stateOf(log),
-    ]);
-    const together = result.logs.map((log) => ({
-      logId: log.logId,
-      text: `${stateOf(log)}; in the MetaStore: ${REGISTER[log.register]}`,
-    }));
-    const problems = result.logs.flatMap((log) => log.problems.map(({ id, message }) => `${id}: ${message}`));
-    const head = [
-      'log',
-      'snapshots',
-      'newest',
-      'MetaStore',
-      ...(options.flag('data') ? ['objects read'] : []),
-      '',
-    ];
-    const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
-    const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
-    const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
-    return [...verdicts, ...truncateLines(problems), ...(needed ? [next] : [])].join('\n');
-  });
-  return result.ok ? EXIT.done : EXIT.attention;
+  const selected = logs.length > 0 && { logs };
+  const archive = options.flag('data') ? dataDeps(connection).archive : undefined;
+  const own = await verifyBackups(backupDeps(connection), { ...selected, ...(archive && { archive }) });
+  const sources: NonNullable<BackupsVerifyResult['sources']> = [];
+  for (const { clusterId, report, deps } of await findSources(connection)) {
+    const data = archive && { archive: new LogArchive({ repository: archive.repository, clusterId }) };
+    sources.push({ ...report, logs: (await verifyBackups(deps, { ...selected, ...data })).logs });
+  }
+  const ok = own.ok && sources.every((source) => source.logs.every(({ problems }) => problems.length === 0));
+  const describe = (result: Pick<BackupsVerifyResult, 'logs'>): string =>
+    verdictText(app, { ...own, logs: result.logs }, options);
+  app.out.result({ ...own, ok, ...(sources.length > 0 && { sources }) }, () =>
+    sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
+  );
+  return ok ? EXIT.done : EXIT.attention;
 };
+
+function verdictText(app: Cli, result: BackupsVerifyResult, options: Options): string {
+  if (result.logs.length === 0)
+    return `${result.repository} holds no snapshot of this cluster. Run \`vlog-dr backup\` to back up every log.`;
+  const stateOf = ({ problems, newest }: LogVerdict) => {
+    if (problems.length > 0) return `${problems.length} problems`;
+    return newest === null ? 'NO SNAPSHOT' : 'ok';
+  };
+  const rows = result.logs.map((log) => [
+    log.logId,
+    String(log.snapshots),
+    log.newest ?? 'none',
+    REGISTER[log.register],
+    ...(log.data ? [`${log.data.objects} (${log.data.bytes} bytes)`] : []),
+    stateOf(log),
+  ]);
+  const together = result.logs.map((log) => ({
+    logId: log.logId,
+    text: `${stateOf(log)}; in the MetaStore: ${REGISTER[log.register]}`,
+  }));
+  const problems = result.logs.flatMap((log) => log.problems.map(({ id, message }) => `${id}: ${message}`));
+  const head = [
+    'log',
+    'snapshots',
+    'newest',
+    'MetaStore',
+    ...(options.flag('data') ? ['objects read'] : []),
+    '',
+  ];
+  const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
+  const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
+  const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
+  return [...verdicts, ...truncateLines(problems), ...(needed ? [next] : [])].join('\n');
+}

@@ -101,4 +101,10 @@ it('a restore point taken under load restores all logs onto new servers in a cau
   expect(uncaused(entries)).toEqual([]);
   await restored.log('1').append('after');
   await fresh.must(0, 'verify');
+
+  await fresh.must(0, 'backup');
+  expect((await fresh.must(0, 'backups', 'list')).stdout).toMatch(/\(CURRENT\).*restored from its point/s);
+  expect(await fresh.json(0, 'backups', 'verify', '--data')).toMatchObject({
+    sources: [{ restorePoints: 1, logs: LOGS.map(() => ({ problems: [] })) }],
+  });
 });

@@ -60,5 +60,12 @@ describeWith('s3', 'without any copy of a volume', () => {
     expect(runs).toMatchObject([{ command: 'restore-cluster', state: 'done' }]);
     await sandbox.check({ restorePoint: { at: point.at, until } });
     expect(await sandbox.panics()).toEqual([]);
+
+    await cli.must(0, 'backup');
+    expect(await cli.json(0, 'backups', 'verify', '--data')).toMatchObject({
+      restate: { branches: [{ state: 'replaced', restorePoints: 1 }, { state: 'current' }] },
+    });
+    await cli.must(0, 'backups', 'prune', '--keep', '1', '--confirm', '--yes');
+    await cli.must(0, 'restore-point', 'verify', 'p');
   });
 });
