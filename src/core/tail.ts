@@ -9,6 +9,7 @@ import {
   type QuorumSystem,
   quorumSystem,
   setsThatWouldSeal,
+  type Voter,
 } from './quorum.ts';
 import { replicaGroups } from './stripes.ts';
 
@@ -142,17 +143,36 @@ export function committedLowerBound(loglet: LogletShape, answers: readonly TailA
 
 /**
  * The tail to use when there is no seal quorum and the operator accepts loss: the largest local tail among the
- * responders. With separate nodesets, it is the first gap in the stripes that have a responder.
+ * responders. Any entry below it may have been acknowledged, so its position must not be assigned again.
+ *
+ * With separate nodesets, a stripe whose responders are a seal quorum shows that nothing was acknowledged beyond its
+ * own largest tail. A stripe whose survivors lag shows nothing: its missing entries below the end are lost, and the
+ * entries of the other stripes are kept.
  */
 export function tailAcceptingLoss(
-  { nodeset, start }: LogletShape,
+  { nodeset, durability, start }: LogletShape,
   responders: readonly Pick<TailAnswer, 'serverId' | 'localTail'>[],
 ): Position {
-  const reached = replicaGroups(nodeset).flatMap((group) => {
-    const own = responders.filter(({ serverId }) => group.some((member) => member.serverId === serverId));
-    return own.length === 0 ? [] : [own.map(({ localTail }) => localTail).reduce(largest, start)];
-  });
-  return reached.length === 0 ? start : reached.reduce(smallest);
+  const answered = new Set(responders.map(({ serverId }) => serverId));
+  const stripes = replicaGroups(nodeset).map((group) => ({
+    tail: largestTail(group, start, responders),
+    isSealable: isSealQuorum(quorumSystem(durability, group.map(withoutStripe)), answered),
+  }));
+  const bounds = stripes.filter(({ isSealable }) => isSealable).map(({ tail }) => tail);
+  return bounds.reduce(smallest, stripes.map(({ tail }) => tail).reduce(largest, start));
+}
+
+function largestTail(
+  members: readonly Voter[],
+  start: Position,
+  responders: readonly Pick<TailAnswer, 'serverId' | 'localTail'>[],
+): Position {
+  const own = responders.filter(({ serverId }) => members.some((member) => member.serverId === serverId));
+  return own.map(({ localTail }) => localTail).reduce(largest, start);
+}
+
+function withoutStripe({ serverId, location }: Voter): Voter {
+  return { serverId, location };
 }
 
 /**
@@ -175,7 +195,8 @@ function findHolders(responders: readonly TailAnswer[], position: Position): Ser
  * left the successor out and a copy has not been repaired yet. An end that no responder's copy reaches is ignored.
  */
 function closedEnd(loglet: LogletShape, responders: readonly TailAnswer[], tail: Position): Position {
-  const most = largest(tailAcceptingLoss(loglet, responders), tail);
+  const reached = replicaGroups(loglet.nodeset).map((group) => largestTail(group, loglet.start, responders));
+  const most = largest(reached.reduce(smallest), tail);
   const ends = responders.flatMap(({ closedAt }) => closedAt ?? []);
   return ends.filter((end) => end <= most).reduce(largest, tail);
 }

@@ -1,10 +1,15 @@
+import { lastSegment } from '../chain.ts';
+import { largest } from '../compare.ts';
 import { type Coverage, coverage, type NonWitness } from '../coverage.ts';
 import type { NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
+import { compareGenerations } from '../generation.ts';
 import type { ServerId, StoreId } from '../ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
+import { committedLowerBound, tailAnswer } from '../tail.ts';
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
 import { once } from './order.ts';
+import type { Claim } from './trim.ts';
 
 /** The evidence for deciding whether a loglet could exist that we have not seen. */
 export interface Witnesses {
@@ -13,6 +18,7 @@ export interface Witnesses {
   readonly loglets: readonly LogletInfo[];
   readonly servers: readonly ObservedServer[];
   readonly chains: readonly ChainEvidence[];
+  readonly trims: readonly Claim[];
   readonly damagedServers: ReadonlySet<ServerId>;
   /**
    * The greatest generation number in the evidence. Recoveries up to it may have made decisions that we have not seen.
@@ -104,7 +110,35 @@ export function setsThatWouldDecide(candidate: LogletInfo): ServerId[][] {
 /** Finds the non-witnesses for a successor of `tip`, and whether they could be its nodeset. */
 export function coverageAfter(tip: LogletInfo, witnesses: Witnesses): Coverage {
   const stores = oldStores([...witnesses.path, tip]);
-  return coverageWith(tip, stores, { ...witnesses, storesOf: knownStores(witnesses) });
+  const found = coverageWith(tip, stores, { ...witnesses, storesOf: knownStores(witnesses) });
+  if (found.canHost || found.nonWitnesses.length === 0) return found;
+  // A trim never deletes the last loglet, so that loglet is still on non-witnesses. The rules that placed it are gone
+  // with its predecessors, so any non-witness could be its nodeset.
+  return mayBeTrimmedPast(tip, witnesses) ? { ...found, canHost: true } : found;
+}
+
+/**
+ * Reports whether a trim may have deleted a successor of the loglet from the witnesses. A trim deletes only loglets that
+ * start below the trim point, and a successor cannot start below a position that is known to be committed.
+ *
+ * Example: A is on s1, s2 and s3, and s1 is down with entries that were never acknowledged. The log moves to B (s2, s3)
+ * and then to an ensemble, and a trim deletes A and B from s2 and s3. If the ensemble fails and s1 returns, A looks like
+ * the last loglet, and s2 and s3 look like witnesses. Only the trim point, which lies beyond the committed entries of
+ * A, shows that they are not.
+ */
+export function mayBeTrimmedPast(info: LogletInfo, { trims, chains }: Witnesses): boolean {
+  const { durability, leastGeneration } = info;
+  const answers = liveMembers(info).map(({ serverId, state }) => tailAnswer(serverId, state));
+  const committed = [
+    durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers),
+    ...info.copies.map(({ state }) => state.knownCommitted),
+    ...chains.flatMap(({ chain }) => (lastSegment(chain).logletId === info.logletId ? chain.trimPoint : [])),
+  ].reduce(largest);
+  return trims.some(
+    ({ trimPoint, generation }) =>
+      trimPoint > committed &&
+      (leastGeneration === undefined || compareGenerations(generation, leastGeneration) >= 0),
+  );
 }
 
 /**
@@ -176,16 +210,12 @@ export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
   return found.reverse();
 }
 
-/**
- * Returns the unreachable servers, if they could hold a second successor of any loglet on the path. Replaced disks
- * count towards that successor's nodeset. They cannot hide a successor on their own, because their contents are gone.
- */
-export function hostsOfOtherSide(witnesses: Witnesses): ServerId[] {
+/** Returns the non-witnesses, if they could hold a second successor of any loglet on the path. */
+export function hostsOfOtherSide(witnesses: Witnesses): readonly NonWitness[] {
   const coverageAt = coverageAlong(witnesses);
   for (const [index, info] of witnesses.path.entries()) {
     const { nonWitnesses, canHost } = coverageAt(info, index);
-    const unheard = nonWitnesses.filter(({ why }) => why === 'silent' || why === 'other cluster');
-    if (canHost && unheard.length > 0) return unheard.map(({ server }) => server.serverId);
+    if (canHost) return nonWitnesses;
   }
   return [];
 }

@@ -206,7 +206,7 @@ function mustBeListed(info: LogletInfo): boolean {
   );
 }
 
-function wasActivated(info: LogletInfo): boolean {
+export function wasActivated(info: LogletInfo): boolean {
   return info.installed.some(({ kind }) =>
     ['activated', 'entries', 'closed', 'named by a close record'].includes(kind),
   );

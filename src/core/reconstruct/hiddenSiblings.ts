@@ -1,16 +1,25 @@
-import type { SnapshotPolicy } from '../chain.ts';
+import { lastSegment, type SnapshotPolicy } from '../chain.ts';
 import { canHostSuccessor, type SuccessorRule } from '../durability.ts';
 import type { ObservedServer, RepositoryEvidence } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
 import type { LogletId, ServerId, StoreId } from '../ids.ts';
-import { isDeadOnArrival, isIncomplete, storesOfAnyLog, type Witnesses } from './candidates.ts';
+import { isDeadOnArrival, isIncomplete, isUnsealed, storesOfAnyLog, type Witnesses } from './candidates.ts';
+import { newestSnapshot, wasActivated } from './end.ts';
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
 
-/** A loglet of the chain that may have an installed sibling on servers that were never checked. */
+/** A loglet of the chain that may have an installed sibling on disks that were never checked. */
 export interface HiddenSibling {
   readonly of: LogletInfo;
-  /** Unreachable servers that no reconfiguration has checked since that loglet was provisioned. */
+  /** Servers that are unreachable or damaged, and that no reconfiguration has checked since that loglet was provisioned. */
   readonly unchecked: readonly ServerId[];
+  /** Servers whose disk was replaced before any reconfiguration had checked it. */
+  readonly replaced: readonly ServerId[];
+}
+
+export interface SiblingSearch {
+  readonly hiddenSibling?: HiddenSibling;
+  /** Only the repository rules out a sibling, so the plan must assume that it was never rolled back. */
+  readonly reliesOnRepository: boolean;
 }
 
 interface HiddenSiblingInput extends Witnesses {
@@ -27,30 +36,55 @@ interface HiddenSiblingInput extends Witnesses {
  * A descriptor's `stores` lists only stores that held no sibling of that loglet or of its ancestors. C lists s1, s2 and s7. The servers that
  * no descriptor from C on lists, and that do not answer now, are enough for a nodeset, so B cannot be ruled out.
  */
-export function findHiddenSibling(input: HiddenSiblingInput): HiddenSibling | undefined {
+export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
   const { path } = input;
   // Skip the loglets after the last known descriptor. They have no reachable server, so the end of the chain is already
   // in doubt.
   const newest = path.findLastIndex(({ descriptor }) => descriptor !== undefined);
   let described = path[newest]?.descriptor;
-  if (described === undefined) return undefined;
-  const listed = new Set(described.stores.map(({ serverId }) => serverId));
-  if (!input.servers.some((one) => isUnreachable(one) && !listed.has(one.serverId))) return undefined;
+  if (described === undefined || newest === 0) return { reliesOnRepository: false };
   const histories = storeHistories(input);
+  if (!input.servers.some((server) => mayRaiseDoubt(server, newest, histories, input)))
+    return { reliesOnRepository: false };
   const undecided = undecidedSiblings(input);
-  let found: HiddenSibling | undefined;
+  let hiddenSibling: HiddenSibling | undefined;
+  let reliesOnRepository = false;
   for (let index = newest; index > 0; index -= 1) {
     const [parent, child] = [path[index - 1], path[index]];
     if (parent === undefined || child === undefined || wasChosenByRecovery(child, path[newest])) break;
     // A loglet that was trimmed or lost has no descriptor, so use the nearest later descriptor instead.
     described = parent.descriptor ?? described;
-    const { nextRules: rules, snapshots } = successorTerms(parent, input.chains) ?? described;
-    if (isListedInRepository(snapshots, input)) continue;
-    const link = { index, rules, retiredBefore: described.retired, holders: undecided.get(parent.logletId) };
-    const unchecked = uncheckedHosts(link, histories, input);
-    if (unchecked.length > 0) found = { of: child, unchecked };
+    const { nextRules, snapshots } = successorTerms(parent, input.chains) ?? described;
+    const siblings = undecided.get(parent.logletId);
+    const rules = siblings === undefined ? nextRules : [...nextRules, ...siblings.rules];
+    const link = {
+      index,
+      parent,
+      child,
+      rules,
+      retiredBefore: described.retired,
+      holders: siblings?.holders,
+    };
+    const doubt = findDoubt(link, histories, input);
+    if (doubt === undefined) continue;
+    if (isListedInRepository(child, snapshots, input)) reliesOnRepository = true;
+    else hiddenSibling = doubt;
   }
-  return found;
+  return { ...(hiddenSibling && { hiddenSibling }), reliesOnRepository };
+}
+
+/** A shortcut for long chains. A server with one disk, which answers or was just checked, is clean for every link. */
+function mayRaiseDoubt(
+  server: ObservedServer,
+  newest: number,
+  histories: StoreHistories,
+  input: HiddenSiblingInput,
+): boolean {
+  const [only, ...others] = histories.get(server.serverId) ?? [];
+  if (others.length > 0) return true;
+  const answering = answeringStore(server, input);
+  if (answering !== undefined) return only !== undefined && only[0] !== answering;
+  return only?.[1].lastChecked !== newest;
 }
 
 /** A recovery that kept a loglet has overruled its siblings, with a proof or with the operator's consent. That decision is final. */
@@ -63,6 +97,8 @@ function wasChosenByRecovery({ leastGeneration: own }: LogletInfo, newest: Logle
 /** The step from the loglet at `index - 1` of the path to the one at `index`. */
 interface Link {
   readonly index: number;
+  readonly parent: LogletInfo;
+  readonly child: LogletInfo;
   readonly rules: readonly SuccessorRule[];
   readonly retiredBefore: readonly StoreId[];
   /** Responders that hold a sibling that may have been activated on other servers. */
@@ -81,45 +117,72 @@ interface StoreHistory {
 type StoreHistories = ReadonlyMap<ServerId, ReadonlyMap<StoreId, StoreHistory>>;
 
 /**
- * The unchecked servers, if a sibling's nodeset fits on them. Replaced and retired stores count toward that nodeset, but alone they
- * hide nothing: their entries are gone.
+ * What a server could have contributed to a sibling's nodeset. A `possible member` counts toward that nodeset, but
+ * raises no doubt by itself: an operator has retired it, or it answers with the disk that it had at the time.
  */
-function uncheckedHosts(link: Link, histories: StoreHistories, input: HiddenSiblingInput): ServerId[] {
+type Role = 'ruled out' | 'possible member' | 'unchecked' | 'replaced';
+
+/** Returns the doubt about a link, if a sibling's nodeset fits on the servers that are not ruled out. */
+function findDoubt(
+  link: Link,
+  histories: StoreHistories,
+  input: HiddenSiblingInput,
+): HiddenSibling | undefined {
   const roles = input.servers.map((server) => ({
     server,
     role: roleInLink(server, link, histories.get(server.serverId) ?? new Map(), input),
   }));
   const hosts = roles.filter(({ role }) => role !== 'ruled out').map(({ server }) => server);
-  if (!canHostSuccessor(link.rules, hosts)) return [];
-  return roles.filter(({ role }) => role === 'unchecked').map(({ server }) => server.serverId);
+  if (!canHostSuccessor(link.rules, hosts)) return undefined;
+  const having = (wanted: Role) =>
+    roles.flatMap(({ server, role }) => (role === wanted ? server.serverId : []));
+  const [unchecked, replaced] = [having('unchecked'), having('replaced')];
+  return unchecked.length + replaced.length > 0 ? { of: link.child, unchecked, replaced } : undefined;
 }
 
 function roleInLink(
   server: ObservedServer,
-  { index, retiredBefore, holders }: Link,
+  link: Link,
   stores: ReadonlyMap<StoreId, StoreHistory>,
-  { retired, damagedServers }: HiddenSiblingInput,
-): 'ruled out' | 'possible member' | 'unchecked' {
-  const { serverId, answer } = server;
+  input: HiddenSiblingInput,
+): Role {
+  const { index, retiredBefore, holders } = link;
   const isRetiredIn = (list: readonly StoreId[]): boolean =>
     stores.size > 0 && [...stores.keys()].every((store) => list.includes(store));
   if (isRetiredIn(retiredBefore)) return 'ruled out';
-  if (holders?.has(serverId)) return 'possible member';
-  const isWitness =
-    (answer.kind === 'answered' || answer.kind === 'unadmitted') && !damagedServers.has(serverId);
-  const answering = isWitness ? [answer.status.storeId] : [];
+  if (holders?.has(server.serverId)) return 'possible member';
+  const answering = answeringStore(server, input);
   const checked = [...stores].flatMap(([store, { lastChecked }]) => (lastChecked >= index ? store : []));
-  const clean = [...checked, ...answering];
-  if (clean.length === 0)
-    return isUnreachable(server) && !isRetiredIn(retired) ? 'unchecked' : 'possible member';
-  // A new disk says nothing about the disk that it replaced.
+  if (answering === undefined && checked.length === 0)
+    return isRetiredIn(input.retired) ? 'possible member' : 'unchecked';
+  // If the chain names no earlier disk, the server may have been added later. The plan states that as an assumption.
   const older = [...stores].flatMap(([store, { firstNamed }]) => (firstNamed < index ? store : []));
-  const diskBefore = older.at(-1);
-  return diskBefore === undefined || clean.includes(diskBefore) ? 'ruled out' : 'possible member';
+  const diskBefore = older.at(-1) ?? checked[0] ?? answering;
+  if (diskBefore === undefined || checked.includes(diskBefore)) return 'ruled out';
+  if (diskBefore === answering) return isTrimmedPast(server, link, input) ? 'possible member' : 'ruled out';
+  // A new disk says nothing about the disk that it replaced.
+  return input.retired.includes(diskBefore) || isRecordTrimmed(link, input) ? 'possible member' : 'replaced';
 }
 
-function isUnreachable({ answer }: ObservedServer): boolean {
-  return answer.kind === 'silent' || answer.kind === 'other cluster';
+function answeringStore(
+  { serverId, answer }: ObservedServer,
+  { damagedServers }: HiddenSiblingInput,
+): StoreId | undefined {
+  const isWitness = answer.kind === 'answered' || answer.kind === 'unadmitted';
+  return isWitness && !damagedServers.has(serverId) ? answer.status.storeId : undefined;
+}
+
+/** The server's trim may have come from the sibling's side, and may have deleted the sibling. */
+function isTrimmedPast({ serverId }: ObservedServer, { parent }: Link, { trims }: Witnesses): boolean {
+  return trims.some(({ by, trimPoint }) => by === serverId && trimPoint > parent.start);
+}
+
+/**
+ * Whether a trim deleted the descriptor that recorded which disks were checked. Every disk that was replaced since
+ * would then look unchecked, so the plan states an assumption instead.
+ */
+function isRecordTrimmed({ child }: Link, { trims }: Witnesses): boolean {
+  return child.descriptor === undefined && trims.some(({ trimPoint }) => trimPoint > child.start);
 }
 
 /** The stores of each server, oldest first. */
@@ -146,31 +209,46 @@ function storeHistories({ path, servers, retired }: HiddenSiblingInput): StoreHi
   return histories;
 }
 
-/**
- * Finds loglets that have no mark of installation but may have been activated on other members. Returns the servers
- * that hold them, keyed by the loglets' predecessor.
- */
-function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Set<ServerId>> {
-  const holders = new Map<LogletId, Set<ServerId>>();
-  for (const info of witnesses.loglets) {
-    const { predecessor, installed, copies } = info;
-    if (predecessor === undefined || installed.length > 0) continue;
-    if (isDeadOnArrival(info) || isIncomplete(info, witnesses)) continue;
-    const servers = copies.map(({ serverId }) => serverId);
-    holders.set(predecessor, new Set([...(holders.get(predecessor) ?? []), ...servers]));
-  }
-  return holders;
+/** The loglets that succeed one loglet without a mark of installation, and that may still have led to entries. */
+interface Undecided {
+  /** The responders that hold them. */
+  readonly holders: Set<ServerId>;
+  /** The rules for their own successors. */
+  readonly rules: SuccessorRule[];
 }
 
-/** If snapshots are required, a sibling was written to the repository before its activation, and would be in the evidence. */
+/**
+ * Finds loglets that have no mark of installation, keyed by their predecessor. Such a loglet may have been activated on
+ * other members, or may have been extended without ever being activated.
+ */
+function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Undecided> {
+  const found = new Map<LogletId, Undecided>();
+  for (const info of witnesses.loglets) {
+    const { predecessor, installed, copies, descriptor } = info;
+    if (predecessor === undefined || installed.length > 0 || isIncomplete(info, witnesses)) continue;
+    const siblings = found.get(predecessor) ?? { holders: new Set(), rules: [] };
+    found.set(predecessor, siblings);
+    if (!isDeadOnArrival(info)) for (const { serverId } of copies) siblings.holders.add(serverId);
+    if (!isUnsealed(info)) siblings.rules.push(...(descriptor?.nextRules ?? []));
+  }
+  return found;
+}
+
+/**
+ * If snapshots are required, a sibling was written to the repository before its activation, and would be in the
+ * evidence. A repository that lacks even the chain's own loglet is an older copy, and shows nothing.
+ */
 function isListedInRepository(
+  child: LogletInfo,
   { mode, repositoryId }: SnapshotPolicy,
   { repository, chains }: HiddenSiblingInput,
 ): boolean {
+  const newest = newestSnapshot(chains);
   return (
     mode === 'required' &&
     repository?.canFence === true &&
     repository.repositoryId === repositoryId &&
-    chains.some(({ source }) => source === 'snapshot')
+    newest !== undefined &&
+    (lastSegment(newest).index >= child.index || !wasActivated(child))
   );
 }

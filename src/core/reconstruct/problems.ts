@@ -5,7 +5,7 @@ import type { LogletState } from '../logletState.ts';
 import { capital, listed, logsText } from '../logNames.ts';
 import { type Contradiction, contradictionText } from '../tail.ts';
 import type { Branching } from './branch.ts';
-import { hostsOfOtherSide, setsThatWouldDecide, type Witnesses } from './candidates.ts';
+import { hostsOfOtherSide, mayBeTrimmedPast, setsThatWouldDecide, type Witnesses } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
 import type { LogletInfo, MergedLoglets } from './logletInfo.ts';
@@ -97,17 +97,26 @@ function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: Problem
     {
       kind: 'fork may be hidden',
       weighs: 'unproven',
-      message: `${capital(logsText(forked))} forked, so this log may have forked too. Its other side could be on ${listed(hosts)}. Entries that were acknowledged there would be left out.`,
-      wouldSettle: hosts.map((host) => [host]),
+      message: `${capital(logsText(forked))} forked, so this log may have forked too. Its other side could be on ${listed(hosts.map(({ server }) => server.serverId))}. Entries that were acknowledged there would be left out.`,
+      wouldSettle: hosts.flatMap(({ server, why }) =>
+        why === 'silent' || why === 'other cluster' ? [[server.serverId]] : [],
+      ),
     },
   ];
 }
 
-function hiddenSiblingProblem({ of, unchecked }: HiddenSibling): LogProblem {
+function hiddenSiblingProblem({ of, unchecked, replaced }: HiddenSibling): LogProblem {
+  const places = [
+    ...(unchecked.length > 0 ? [listed(unchecked)] : []),
+    ...(replaced.length > 0
+      ? [`the replaced ${replaced.length === 1 ? 'disk' : 'disks'} of ${listed(replaced)}`]
+      : []),
+  ];
+  const count = unchecked.length + replaced.length;
   return {
     kind: 'fork may be hidden',
     weighs: 'unproven',
-    message: `Nothing shows that ${listed(unchecked)} ${unchecked.length === 1 ? 'was' : 'were'} reachable when segment ${of.index} was created, or at any reconfiguration since. If that segment was built on an older copy of the MetaStore, another segment ${of.index} may exist there, with acknowledged entries that this chain lacks.`,
+    message: `Nothing shows that ${places.join(', and ')} ${count === 1 ? 'was' : 'were'} reachable when segment ${of.index} was created, or at any reconfiguration since. If that segment was built on an older copy of the MetaStore, another segment ${of.index} may exist there, with acknowledged entries that this chain lacks.`,
     wouldSettle: unchecked.map((server) => [server]),
   };
 }
@@ -294,12 +303,12 @@ function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
 }
 
 function endProblems(input: ProblemInput): LogProblem[] {
-  const { end } = input;
+  const { end, witnesses } = input;
   if (end === undefined) return [];
-  return [...successorProblems(end), ...sealProblems(end)];
+  return [...successorProblems(end, witnesses), ...sealProblems(end)];
 }
 
-function successorProblems({ tip, proof }: EndOfChain): LogProblem[] {
+function successorProblems({ tip, proof }: EndOfChain, witnesses: Witnesses): LogProblem[] {
   if (proof.kind !== 'none') return [];
   const problems: LogProblem[] = proof.undecided.map((candidate) => ({
     kind: 'successor undecided',
@@ -310,8 +319,11 @@ function successorProblems({ tip, proof }: EndOfChain): LogProblem[] {
   problems.push(
     ...proof.beyond.map(({ candidate, nonWitnesses }) => mayExist(candidate.logletId, nonWitnesses)),
   );
-  if (proof.nonWitnesses.length > 0) problems.push(mayExist(`segment ${tip.index}`, proof.nonWitnesses));
-  return problems;
+  if (proof.nonWitnesses.length === 0) return problems;
+  const successor = mayExist(`segment ${tip.index}`, proof.nonWitnesses);
+  if (!mayBeTrimmedPast(tip, witnesses)) return [...problems, successor];
+  const message = `${successor.message} The log was trimmed beyond the entries that this segment is known to have committed, so the other servers may have deleted the loglets in between.`;
+  return [...problems, { ...successor, message }];
 }
 
 function mayExist(of: string, nonWitnesses: readonly NonWitness[]): LogProblem {

@@ -6,6 +6,7 @@ import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { byName } from '../logNames.ts';
 import { replicaGroups, separateStripes } from '../stripes.ts';
+import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
 import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
 import type { Consent } from './consent.ts';
@@ -16,7 +17,7 @@ import { computeLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, once } from './order.ts';
 import { decideVerdict, findProblems, type LogProblem, type Verdict } from './problems.ts';
 import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
-import { dismissedIn, findTrim, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
+import { dismissedIn, findTrim, listTrims, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
 
 /** One log, rebuilt from evidence. */
 export interface Reconstruction {
@@ -32,6 +33,9 @@ export interface Reconstruction {
    * register.
    */
   readonly isForkedOnServers: boolean;
+  readonly blindSpots: BlindSpots;
+  /** The verdict holds only if the repository was never replaced by an older copy. */
+  readonly reliesOnRepository: boolean;
   readonly rejected: readonly RejectedEvidence[];
   readonly trimPoint: Position;
   readonly trim: TrimFinding;
@@ -73,6 +77,7 @@ export function reconstructLog(
     path: branching.path,
     servers: observation.servers,
     chains,
+    trims: listTrims(logId, { servers: observation.servers, chains }),
     damagedServers: damagedServers(observation, merged),
   };
   const { repository } = observation;
@@ -85,7 +90,8 @@ export function reconstructLog(
   const chain = end && buildChain({ observation, logId, path, end, trim, retired, chains, consent });
   // A visible fork is reported as a fork and is never proven, so there is no need to look for a hidden one.
   const isForked = branching.forks.length + branching.decided.length > 0;
-  const hiddenSibling = isForked ? undefined : findHiddenSibling({ ...witnesses, path, repository, retired });
+  const search = isForked ? undefined : findHiddenSibling({ ...witnesses, path, repository, retired });
+  const hiddenSibling = search?.hiddenSibling;
   const problems = findProblems({
     logId,
     merged,
@@ -106,6 +112,8 @@ export function reconstructLog(
     ...(end && { end }),
     branching,
     isForkedOnServers: isForkedOnServers(branching, copies, latest),
+    blindSpots: findBlindSpots(witnesses),
+    reliesOnRepository: end?.proof.kind === 'repository fence' || search?.reliesOnRepository === true,
     rejected: merged.rejected,
     trimPoint: trim.trimPoint,
     trim,

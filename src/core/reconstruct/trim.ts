@@ -22,7 +22,8 @@ export interface TrimFinding {
   readonly ignored: readonly { readonly by: string; readonly trimPoint: Position }[];
 }
 
-interface Claim {
+/** A trim point, and the source that reports it. */
+export interface Claim {
   readonly by: string;
   readonly trimPoint: Position;
   readonly generation: Generation;
@@ -57,6 +58,14 @@ export function findTrim(
   const { trimPoint: claimed, by: claimedBy } = most;
   const held = firstPossible({ from: confirmed, to: claimed }, path, { servers, retired });
   return { trimPoint: held, confirmed, claimed, claimedBy, ignored };
+}
+
+/** Every trim point that any source reports, whether or not it is reliable. */
+export function listTrims(
+  logId: LogId,
+  { servers, chains }: { servers: readonly ObservedServer[]; chains: readonly ChainEvidence[] },
+): Claim[] {
+  return [...servers.flatMap((server) => trimsOn(server, logId)), ...chains.map(toClaim)];
 }
 
 function trimsOn({ serverId, answer }: ObservedServer, logId: LogId): Claim[] {

@@ -15,6 +15,7 @@ import {
 } from './checkTail.ts';
 import { DEFAULT_PATIENCE, type LogContext, type Patience } from './context.ts';
 import { assertOnNoServer, type CreateLogRequest, createLog } from './createLog.ts';
+import { collectOrphans } from './orphans.ts';
 import { type ReadOptions, read, readToEnd, readWhole } from './read.ts';
 import {
   complete,
@@ -22,7 +23,7 @@ import {
   type ReconfigureRequest,
   reconfigure,
 } from './reconfigure/reconfigure.ts';
-import { assertTrimmable, collectOrphans, type Trimmed, trim } from './trim.ts';
+import { assertTrimmable, type Trimmed, trim } from './trim.ts';
 
 export interface VirtualLogOptions
   extends Omit<LogContext, 'reporter' | 'patience' | 'view' | 'knownActive'> {

@@ -2,6 +2,7 @@ import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
 import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
+import { separateStripes } from '../../core/stripes.ts';
 import type { AppendOutcome, Refusal } from '../LogServer.ts';
 import { openLoglet } from '../loglets/kinds.ts';
 import { type LogContext, pause } from './context.ts';
@@ -210,13 +211,15 @@ function whyNot(tried: Exclude<Tried, { tried: 'acknowledged' }>): string {
 }
 
 /**
- * The final end of a loglet. `gone` means that the loglet has left the chain, so its end can no longer be determined.
+ * The final end of a loglet. `gone` means that no end can ever show which entries are in the log: the loglet has left
+ * the chain, or it has separate stripes and was ended with a loss, so that a stripe may have gaps below the end.
  */
 export type FinalEnd = { readonly end: Position } | 'gone' | 'notYet';
 
 export async function finalEnd(ctx: LogContext, chain: Chain, logletId: LogletId): Promise<FinalEnd> {
   const segment = chain.segments.find((one) => one.logletId === logletId);
   if (segment === undefined) return 'gone';
+  if (segment.loss !== undefined && separateStripes(segment.nodeset) !== undefined) return 'gone';
   if (segment.end === undefined || !(await endIsFinal(ctx, chain, segment))) return 'notYet';
   return { end: segment.end };
 }

@@ -1,14 +1,12 @@
 import { type Chain, lastSegment, segmentAt, trimChain } from '../../core/chain.ts';
-import { type Descriptor, toSegment } from '../../core/descriptor.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
-import { sameGeneration } from '../../core/generation.ts';
-import type { LogletId, Position, ServerId } from '../../core/ids.ts';
-import { askAll, describeReplies } from '../askAll.ts';
-import type { LogServer } from '../LogServer.ts';
+import { DrError } from '../../core/errors.ts';
+import type { Position, ServerId } from '../../core/ids.ts';
+import { agreed, askAll, describeReplies } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import { stopIfFenced } from '../loglets/stores.ts';
 import type { LogContext } from './context.ts';
-import { determinedTail, endIsFinal, isKnownActive } from './finality.ts';
+import { determinedTail, endIsFinal } from './finality.ts';
+import { collectOrphans } from './orphans.ts';
 import { replaceChain, snapshotBestEffort } from './reconfigure/install.ts';
 
 export interface Trimmed {
@@ -89,16 +87,25 @@ async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise
   ]);
   const replies = [...ofHolders, ...ofOthers].filter(({ serverId }) => ctx.logServers.has(serverId));
   stopIfFenced(chain.generation, replies);
-  await dropBelow(ctx, chain, before);
+  await dropBelow(ctx, chain, before, agreed(replies));
   return { trimPoint, behind: describeReplies(replies) };
 }
 
-/** Drops the loglets that this trim removed from the chain. */
-async function dropBelow(ctx: LogContext, chain: Chain, before: Chain): Promise<void> {
+/**
+ * Drops the loglets that this trim removed from the chain, but only from stores that recorded the trim point. A store
+ * that had lost a loglet without that record would later pass for a witness that the loglet never existed.
+ */
+async function dropBelow(
+  ctx: LogContext,
+  chain: Chain,
+  before: Chain,
+  trimmed: ReadonlySet<ServerId>,
+): Promise<void> {
   const retained = new Set(chain.segments.map((segment) => segment.logletId));
+  const servers = new Map([...ctx.logServers].filter(([id]) => trimmed.has(id)));
   for (const segment of before.segments) {
     if (retained.has(segment.logletId) || !(await endIsFinal(ctx, before, segment))) continue;
-    await storesOf(segment, ctx.logServers).drop(chain.generation);
+    await storesOf(segment, servers).drop(chain.generation);
   }
 }
 
@@ -106,78 +113,4 @@ function frozen(chain: Chain): DrError {
   return new DrError('E_FROZEN', {
     message: `Log ${chain.logId} was not trimmed, because its recovery has not been verified yet.`,
   });
-}
-
-/**
- * Whether a loglet was provisioned but never entered the chain (protocol §3). That is the case if the register has
- * another loglet at its index, and that loglet or a later one is active on a commit quorum.
- *
- * A loglet below the chain's first segment has been trimmed, so it counts whether or not it was an orphan. Loglets of
- * other generations are left to the recovery that dropped them, because every member must first be fenced and sealed.
- */
-async function isOrphan(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<boolean> {
-  if (chain.frozen === true || descriptor.logId !== chain.logId) return false;
-  if (!sameGeneration(descriptor.generation, chain.generation)) return false;
-  if (chain.version < descriptor.chainVersion) return false;
-  const from = chain.segments.find((segment) => segment.index >= descriptor.index);
-  if (from === undefined || from.logletId === descriptor.logletId) return false;
-  for (const segment of chain.segments.filter((one) => one.index >= from.index).reverse()) {
-    if (await isKnownActive(ctx, segment)) return true;
-  }
-  return false;
-}
-
-/** Deletes an orphan from its reachable stores. Unreachable stores keep it until the next collection. */
-export async function dropOrphan(
-  ctx: LogContext,
-  chain: Chain,
-  { descriptor, holders = [] }: { readonly descriptor: Descriptor; readonly holders?: readonly ServerId[] },
-): Promise<boolean> {
-  if (!(await isOrphan(ctx, chain, descriptor))) return false;
-  const members = new Set(descriptor.nodeset.map((member) => member.serverId));
-  const others = holders.filter((id) => !members.has(id));
-  const replies = [
-    ...(await storesOf(toSegment(descriptor), ctx.logServers).drop(chain.generation)),
-    ...(await askAll(ctx.logServers, others, (server) => server.drop(chain.generation, descriptor.logletId))),
-  ];
-  const retained = describeReplies(replies);
-  if (retained !== '')
-    ctx.reporter.note(
-      `Orphan ${descriptor.logletId} of log ${ctx.logId} remains on some servers: ${retained}.`,
-    );
-  return true;
-}
-
-/** Finds and deletes the orphans of this log on every server that answers. */
-export async function collectOrphans(ctx: LogContext): Promise<LogletId[]> {
-  const chain = await ctx.view.fromRegister();
-  if (chain.frozen === true)
-    throw new DrError('E_FROZEN', {
-      message: `Garbage collection of log ${ctx.logId} was skipped, because its recovery has not been verified yet.`,
-    });
-  const servers = [...ctx.logServers.values()];
-  const found = await Promise.all(servers.map((server) => provisionedOn(server, ctx)));
-  const all = new Map(found.flat().map((descriptor) => [descriptor.logletId, descriptor]));
-  const dropped: LogletId[] = [];
-  for (const descriptor of all.values()) {
-    const holds = (_: LogServer, index: number) =>
-      found[index]?.some(({ logletId }) => logletId === descriptor.logletId);
-    const holders = servers.filter(holds).map(({ serverId }) => serverId);
-    if (await dropOrphan(ctx, chain, { descriptor, holders })) dropped.push(descriptor.logletId);
-  }
-  return dropped.sort();
-}
-
-/** The descriptors of this log on a server. Empty if the server is unreachable or its inventory is incomplete. */
-async function provisionedOn(server: LogServer, { logId }: LogContext): Promise<Descriptor[]> {
-  const descriptors: Descriptor[] = [];
-  try {
-    for await (const item of server.inventory({ logId })) {
-      if (item.item === 'loglet') descriptors.push(item.state.descriptor);
-    }
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return [];
-  }
-  return descriptors;
 }

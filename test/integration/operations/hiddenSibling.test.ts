@@ -48,6 +48,17 @@ async function rebuildPlan() {
 }
 
 describe('a log that was continued from an old copy of the MetaStore', () => {
+  it('does not delete the loglets of the other side as orphans', async () => {
+    await start();
+    const copy = await moveUnseen();
+    await moveTo('s4 s5 s6');
+    setDown('s3 s4 s5 s6');
+    await moveTo('s1 s2 s7', copy);
+    setDown('');
+    expect(await cluster.client({ metaStore: copy }).collectOrphans()).toEqual([]);
+    expect(await cluster.loglets('s4')).toHaveLength(2);
+  });
+
   it('is unproven while the servers of the other side are unreachable, and forked when they return', async () => {
     await start();
     const copy = await moveUnseen();

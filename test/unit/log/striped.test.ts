@@ -5,7 +5,9 @@ import { type ServerId, serverId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
 import { judgeLoglet } from '../../../src/core/placement/tolerance.ts';
 import { backupData } from '../../../src/engines/native/backupData.ts';
+import { logContext } from '../../../src/engines/native/cluster.ts';
 import { findHeld, heldLines } from '../../../src/engines/native/heldEntries.ts';
+import { finalEnd } from '../../../src/log/client/append.ts';
 import { LogArchive } from '../../../src/repository/data/LogArchive.ts';
 import { RestorePoints } from '../../../src/repository/snapshots/restorePoints.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -174,6 +176,21 @@ describe('stripes on separate nodesets', () => {
     expect(copies.map(({ stripe }) => stripe).sort()).toEqual([0, 1]);
     for (const id of ['s2', 's3', 's5', 's6']) cluster.server(id).kill();
     expect(await texts(cluster.client())).toEqual(ENTRIES);
+  });
+
+  test('keep the positions of an intact stripe if a loss is accepted for a stripe whose survivor lags', async () => {
+    const { cluster, log, ops, segment, sequencers } = await stripedLog(SEPARATE);
+    const lagging = SIX.slice(3).find((id) => id !== sequencers[1]?.serverId) as ServerId;
+    cluster.server(lagging).kill();
+    await log.append(payloads(...ENTRIES));
+    for (const id of SIX.slice(3)) if (id !== lagging) wipe(cluster, id);
+    cluster.server(lagging).restart();
+    const [plan] = (await planned(ops, { consent: { acceptLoss: new Set([LOG]) } })).logs;
+    const rebuilt = plan?.chain as Chain;
+    expect(lastSegment(rebuilt).loss?.from).toBe(14n);
+    expect(plan?.loss.lost).toEqual([{ from: 7n, to: 14n }]);
+    // The end lies above the gaps of the lagging stripe, so it cannot settle an append whose outcome is unknown.
+    expect(await finalEnd(logContext(ops, LOG), rebuilt, segment.logletId)).toBe('gone');
   });
 
   test('report a lost stripe, keep the other one for export, and are restored from a backup', async () => {

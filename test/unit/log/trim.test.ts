@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
+import { PortError } from '../../../src/core/errors.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around, Killed, Life } from '../../support/faults.ts';
 
@@ -97,4 +98,22 @@ test('rejects a trim beyond an accepted loss, even if servers hold entries there
   const shorter = { ...chain, version: chain.version + 1, segments: [{ ...open, loss }] };
   await cluster.metaStore.compareAndSet(LOG, identityOf(chain), shorter);
   await expect(cluster.client().trim(3n)).rejects.toEqual(failsWith('E_USAGE'));
+});
+
+test('a store that did not record the trim point keeps its loglets until a collection has trimmed it', async () => {
+  const cluster = await withThreeLoglets();
+  const logServers = seenThrough(cluster.servers, (server) =>
+    around(server, (name, call) =>
+      name === 'trim' && server.serverId === 's1'
+        ? Promise.reject(new PortError('unavailable', { subject: 's1', message: 'the request was lost' }))
+        : call(),
+    ),
+  );
+  const before = await cluster.loglets('s1');
+  await cluster.client({ logServers }).trim(2n);
+  await cluster.client({ logServers }).collectOrphans();
+  expect(await cluster.loglets('s1')).toEqual(before);
+  await cluster.client().collectOrphans();
+  expect(await logletsLeft(cluster)).toBe(1);
+  expect(cluster.server('s1').disk.trims.get(LOG)?.trimPoint).toBe(2n);
 });

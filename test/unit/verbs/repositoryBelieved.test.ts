@@ -40,7 +40,7 @@ test('a proof from an older copy of the repository states its assumption, and fa
   const plan = await planned(cluster, { into });
   expect(plan.logs).toMatchObject([{ verdict: 'proven', endProof: 'repository fence' }]);
   expect(plan.assumptions.join('\n')).toMatch(
-    /not a restored older copy.*newest snapshot of log 1 is version 2, written \d{4}-\d\d-\d\d \d\d:\d\d UTC/,
+    /never restored from an older copy.*newest snapshot of log 1 is version 2, written \d{4}-\d\d-\d\d \d\d:\d\d UTC/,
   );
   if (cached === undefined) throw new Error('no chain');
   const caches = [{ source: 'cache' as const, name: 'the cache of this machine', chain: cached }];

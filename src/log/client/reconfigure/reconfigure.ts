@@ -4,7 +4,7 @@ import { DrError } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { storesOf } from '../../loglets/kinds.ts';
 import type { LogContext } from '../context.ts';
-import { dropOrphan } from '../trim.ts';
+import { dropOrphan } from '../orphans.ts';
 import { completeLast, completeOwn } from './activate.ts';
 import { install } from './install.ts';
 import { chooseSuccessor, provisionSuccessor, type SuccessorRequest } from './provision.ts';

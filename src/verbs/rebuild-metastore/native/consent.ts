@@ -1,16 +1,13 @@
 import { canHostSuccessor } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
-import { listed } from '../../../core/logNames.ts';
 import { storesNamed, storesRetired } from '../../../core/membership.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { EndOfChain } from '../../../core/reconstruct/end.ts';
 import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/logletInfo.ts';
 import { chainsOf, once } from '../../../core/reconstruct/order.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
-import { joined, type SegmentVerdict } from '../../../core/reconstruct/segments.ts';
-import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
+import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
@@ -156,125 +153,6 @@ function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
     }
     return `${EVIDENCE_WORDS[kind]} ${sources.sort().join(', ')}`;
   });
-}
-
-/** Returns the assumptions on which the plan's proofs depend. They are printed with the plan. */
-export function assumptions(
-  { observation, consent }: { observation: Observation; consent: Consent },
-  all: readonly LogPlan[],
-): string[] {
-  const logs = all.filter(({ decision }) => decision !== 'left out');
-  const named = observation.servers.map((server) => server.serverId).join(', ');
-  const fenced = logs.filter((log) => log.endProof === 'repository fence');
-  return listOf(
-    `Your configuration lists every server of this cluster: ${named}.`,
-    'From now on, no new disk is admitted through the old MetaStore.',
-    ...noUnseenFork(observation, all),
-    ...unread(observation),
-    ...repositoryIsOurs(observation),
-    ...repositoryIsCurrent(fenced, observation),
-    logs.some((log) => log.needs.includes('--old-metastore-destroyed')) &&
-      'The old MetaStore, and every client that could write to it, is destroyed or isolated.',
-    consent.repositoryDestroyed &&
-      logs.some((log) => log.repositoryMissing !== undefined) &&
-      'The repository that these logs required is permanently lost, and no recovery will ever use it again.',
-  );
-}
-
-/**
- * Every proof assumes that the register was never rolled back. If it was, only the servers on the other side of the
- * fork can reveal that.
- */
-function noUnseenFork({ servers }: Observation, logs: readonly LogPlan[]): string[] {
-  // A detected fork refutes this assumption. Each log then reports whether it could hide another fork.
-  if (logs.some(({ sides }) => sides.length > 0)) return [];
-  const unheard = servers.filter(({ answer }) => answer.kind === 'silent' || answer.kind === 'other cluster');
-  return listOf(
-    unheard.length > 0 &&
-      `No log was continued from a restored older register or from a second MetaStore. The other side of such a fork could be on ${listed(unheard.map(({ serverId }) => serverId))}.`,
-  );
-}
-
-/**
- * Anyone with write access to an unsigned repository can forge a snapshot. In a signed repository, the snapshots of a
- * client without a trusted key are ignored.
- */
-function repositoryIsOurs({ chains, repository, rejected }: Observation): string[] {
-  const isUsed = chains.some(({ source }) => source === 'snapshot');
-  const [first] = rejected.filter(({ source }) => source === 'object');
-  return listOf(
-    ...unsignedAssumption({ isSigned: !isUsed || repository?.isSigned === true }),
-    first !== undefined &&
-      `Objects that no trusted key has signed were not written by a client of this cluster. \`vlog-dr keys list\` shows them; the first is ${first.name}.`,
-  );
-}
-
-/** More logs than this are counted, not named. */
-const LOGS_NAMED = 5;
-
-/**
- * No probe can show that nothing was deleted from a repository, so the plan names the newest snapshots for the operator
- * to check.
- */
-function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation): string[] {
-  if (logs.length === 0) return [];
-  const named = logs.slice(0, LOGS_NAMED).flatMap(({ logId }) => {
-    const ofLog = chains.filter(({ source, chain }) => source === 'snapshot' && chain.logId === logId);
-    const newest = ofLog.sort((a, b) => compareMoments(a.chain, b.chain)).at(-1);
-    const written = newest?.takenAt === undefined ? '' : `, written ${formatMinute(newest.takenAt)}`;
-    return newest === undefined ? [] : [`of log ${logId} is version ${newest.chain.version}${written}`];
-  });
-  const more = logs.length > LOGS_NAMED ? `; and ${logs.length - LOGS_NAMED} more logs` : '';
-  return [
-    `The repository is the one that was in use until the failure, not a restored older copy, and nothing was deleted from it. Its newest snapshot ${named.join('; ')}${more}. If a log was reconfigured after that, do not apply this plan.`,
-  ];
-}
-
-function formatMinute(milliseconds: number): string {
-  return `${new Date(milliseconds).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
-}
-
-/**
- * Reports that the repository is not used to prove the end of a log, because other evidence shows that it is out of
- * date.
- */
-export function staleRepository({ logId, end }: Reconstruction): string[] {
-  if (end?.staleRepository === undefined) return [];
-  return [
-    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. It may be a restored older copy.`,
-  ];
-}
-
-/**
- * Reports the positions that no reachable server holds, and that count as trimmed only because a copy of the chain says
- * so.
- */
-export function trustedTrim({ logId, segments, trim }: Reconstruction): string[] {
-  const { confirmed, trimPoint, claimedBy } = trim;
-  const below = trimPoint > confirmed ? [{ from: confirmed, to: trimPoint }] : [];
-  const trimmed = joined([...below, ...segments.flatMap((segment) => segment.trimmed)]);
-  if (claimedBy === undefined || trimmed.length === 0) return [];
-  return [
-    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, not lost. The only evidence for that is ${claimedBy}, and no reachable server has them.`,
-  ];
-}
-
-/**
- * A copy counts as intact until one of its checksums fails. The plan states this assumption unless every copy was read
- * for it.
- */
-function unread({ servers }: Observation): string[] {
-  let [copies, left] = [0, 0];
-  for (const { answer } of servers)
-    for (const { localTail, firstHeld, checkedTo } of answer.kind === 'answered' ? answer.loglets : []) {
-      if (localTail <= firstHeld) continue;
-      copies += 1;
-      if (checkedTo === undefined) left += 1;
-    }
-  return listOf(
-    left > 0 &&
-      `Stored entries are intact unless a server has reported damage: ${left} of ${copies} copies were not read for this plan. Use \`--check-entries\` to read them.`,
-  );
 }
 
 export function distinctSets(sets: LogPlan['wouldSettle']): LogPlan['wouldSettle'] {

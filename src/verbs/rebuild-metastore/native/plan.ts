@@ -12,16 +12,8 @@ import { registerOf } from '../../../core/reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import {
-  assumptions,
-  consentNeeded,
-  describeSegments,
-  describeServer,
-  distinctSets,
-  isGiven,
-  staleRepository,
-  trustedTrim,
-} from './consent.ts';
+import { type AssumingLog, assumptions, staleRepository, trustedTrim } from './assumptions.ts';
+import { consentNeeded, describeSegments, describeServer, distinctSets, isGiven } from './consent.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /**
@@ -52,7 +44,7 @@ export interface PlanInput {
 export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   const { observation, consent } = input;
   const generation = input.generation ?? nextGeneration(observation, input.recoveryId);
-  const { logs, trusted, stale } = planLogs(input, generation);
+  const planned = planLogs(input, generation);
   return {
     schemaVersion: 1,
     kind: 'rebuild-metastore',
@@ -60,7 +52,7 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
     generation,
     fenced: input.generation !== undefined,
     ...(input.reconfigure === true && { reconfigure: true as const }),
-    assumptions: [...assumptions(input, logs), ...trusted],
+    assumptions: [...assumptions(input, planned), ...planned.flatMap(({ trusted }) => trusted)],
     consent: {
       acceptLoss: [...consent.acceptLoss].sort(),
       acceptUnproven: [...consent.acceptUnproven].sort(),
@@ -71,15 +63,18 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
       }),
     },
     servers: observation.servers.map(describeServer),
-    rejectedEvidence: [...observation.rejected.map((one) => `${one.name}: ${one.problem}`), ...stale],
-    logs,
+    rejectedEvidence: [
+      ...observation.rejected.map((one) => `${one.name}: ${one.problem}`),
+      ...planned.flatMap(({ stale }) => stale),
+    ],
+    logs: planned.map(({ plan }) => plan),
   };
 }
 
 /** Whether the plan would install a chain for some log, or refuse to rebuild one. */
 export function isRebuildNeeded(input: PlanInput): boolean {
-  const { logs } = planLogs(input, nextGeneration(input.observation, input.recoveryId));
-  return logs.some(({ decision }) => decision === 'install' || decision === 'refuse');
+  const logs = planLogs(input, nextGeneration(input.observation, input.recoveryId));
+  return logs.some(({ plan }) => plan.decision === 'install' || plan.decision === 'refuse');
 }
 
 /** One more than the largest number seen in the repository, the registers and all servers. */
@@ -98,8 +93,7 @@ function* generationsSeen(observation: Observation): Iterable<Generation> {
   }
 }
 
-interface Planned {
-  readonly plan: LogPlan;
+interface Planned extends AssumingLog {
   /** True if the log's register is wrong, or gets a new value anyway. */
   readonly isOpen: boolean;
   readonly canWait: boolean;
@@ -108,19 +102,15 @@ interface Planned {
   readonly stale: readonly string[];
 }
 
-function planLogs(
-  input: PlanInput,
-  generation: Generation,
-): { readonly logs: LogPlan[]; readonly trusted: readonly string[]; readonly stale: readonly string[] } {
+function planLogs(input: PlanInput, generation: Generation): Planned[] {
   const alone = planEach(input, generation, []);
   const forks = alone.flatMap(({ plan, isForked }) => (isForked ? plan : []));
   const all = forks.length === 0 ? alone : planEach(input, generation, forks);
   const hasWork = all.some(({ plan, isOpen }) => isOpen && plan.decision === 'install');
-  const logs = all.map(({ plan, isOpen, canWait }): LogPlan => {
-    if (!hasWork) return isOpen ? plan : nothingToDo(plan);
-    return canWait ? { ...plan, decision: 'left out' } : plan;
+  return all.map((log): Planned => {
+    if (!hasWork) return log.isOpen ? log : { ...log, plan: nothingToDo(log.plan) };
+    return log.canWait ? { ...log, plan: { ...log.plan, decision: 'left out' } } : log;
   });
-  return { logs, trusted: all.flatMap((one) => one.trusted), stale: all.flatMap((one) => one.stale) };
 }
 
 /** Plans one log at a time, because a log's reconstruction takes many times the memory of its plan. */
@@ -148,6 +138,8 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
         plan.repositoryMissing === undefined &&
         fingerprintLog(rebuilt) === fingerprintLog(reconstructLog(later, logId, consent, next)),
       isForked: plan.sides.length > 0 || rebuilt.isForkedOnServers,
+      blindSpots: rebuilt.blindSpots,
+      reliesOnRepository: rebuilt.reliesOnRepository,
       trusted: trustedTrim(rebuilt),
       stale: staleRepository(rebuilt),
     };

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
-import { trustedTrim } from '../../../../src/verbs/rebuild-metastore/native/consent.ts';
+import { trustedTrim } from '../../../../src/verbs/rebuild-metastore/native/assumptions.ts';
 import { healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
 /** A holds the positions below 10, B holds 10 to 20, and C is active with entries up to 30. */
@@ -221,8 +221,10 @@ describe('a trim point in the last segment', () => {
     world.store('A', 14n);
     world.trim(14n);
     world.seal('A', ['s1']);
-    world.silence('s3');
     expect(world.rebuild().verdict).toBe('proven');
+    // The same trim could have deleted a successor that started at 10, while the log went on on s3.
+    world.silence('s3');
+    expect(kinds(world.rebuild())).toEqual(['successor may exist']);
   });
 
   test('is a contradiction if it lies above the tail and no successor can exist', () => {

@@ -167,7 +167,8 @@ test('does not count a later copy toward a quorum, even on the replaced disk of 
 });
 
 test('a rebuild puts later copies into the chain, and the entries are read from them', async () => {
-  const { cluster, ops, all } = await logOf(3, { servers: 4 });
+  const nextRules = [{ durability: { kind: 'all' }, minNodesetSize: 2, minZones: 0 }] as const;
+  const { cluster, ops, all } = await logOf(3, { servers: 4, nextRules });
   for (const id of ['s1', 's2', 's3']) {
     await replaceDisk(cluster, ops, id);
     await cluster.client().reconfigure();

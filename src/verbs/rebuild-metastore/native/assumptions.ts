@@ -1,0 +1,160 @@
+import type { Observation } from '../../../core/evidence.ts';
+import { compareMoments } from '../../../core/generation.ts';
+import type { ServerId } from '../../../core/ids.ts';
+import { listed } from '../../../core/logNames.ts';
+import type { Consent } from '../../../core/reconstruct/consent.ts';
+import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
+import { joined } from '../../../core/reconstruct/segments.ts';
+import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
+import type { LogPlan } from './schema.ts';
+
+/** The plan of one log, and the parts of its reconstruction that no evidence can confirm. */
+export interface AssumingLog extends Pick<Reconstruction, 'blindSpots' | 'reliesOnRepository'> {
+  readonly plan: LogPlan;
+}
+
+/** Returns the assumptions on which the plan's proofs depend. They are printed with the plan. */
+export function assumptions(
+  { observation, consent }: { observation: Observation; consent: Consent },
+  all: readonly AssumingLog[],
+): string[] {
+  const included = all.filter(({ plan }) => plan.decision !== 'left out');
+  const logs = included.map(({ plan }) => plan);
+  const named = observation.servers.map((server) => server.serverId).join(', ');
+  const fenced = included.flatMap(({ plan, reliesOnRepository }) => (reliesOnRepository ? plan : []));
+  return listOf(
+    `Your configuration lists every server of this cluster: ${named}.`,
+    'From now on, no new disk is admitted through the old MetaStore.',
+    "No server's data was restored from an older copy.",
+    ...noUnseenFork(all),
+    ...noUnseenConsent(included),
+    ...unread(observation),
+    ...repositoryIsOurs(observation),
+    ...repositoryIsCurrent(fenced, observation),
+    logs.some((log) => log.needs.includes('--old-metastore-destroyed')) &&
+      'The old MetaStore, and every client that could write to it, is destroyed or isolated.',
+    consent.repositoryDestroyed &&
+      logs.some((log) => log.repositoryMissing !== undefined) &&
+      'The repository that these logs required is permanently lost, and no recovery will ever use it again.',
+  );
+}
+
+/**
+ * Every proof assumes that the register was never rolled back. If it was, only the servers on the other side of the
+ * fork can reveal that.
+ */
+function noUnseenFork(logs: readonly AssumingLog[]): string[] {
+  const unforked = logs.filter(({ plan }) => plan.sides.length === 0);
+  const places = describeBlindSpots(unforked);
+  const none = unforked.length < logs.length ? 'No other log' : 'No log';
+  return listOf(
+    places !== '' &&
+      `${none} was continued from a restored older register or from a second MetaStore. The other side of such a fork could be on ${places}.`,
+  );
+}
+
+/**
+ * An operator can end a loglet without a seal quorum, or without a proof that it is the last one. If the servers that
+ * were given up return, and those that continued the log are gone, the loglet looks as if it had never ended.
+ */
+function noUnseenConsent(logs: readonly AssumingLog[]): string[] {
+  const places = describeBlindSpots(logs.filter(({ blindSpots }) => blindSpots.canHost));
+  return listOf(
+    places !== '' &&
+      `No earlier --accept-loss or --accept-unproven moved a log to a loglet that is only on ${places}.`,
+  );
+}
+
+/** Returns an empty string if every disk that could ever have held a loglet of these logs has answered. */
+function describeBlindSpots(logs: readonly AssumingLog[]): string {
+  const spots = logs.map(({ blindSpots }) => blindSpots);
+  const distinct = (servers: readonly ServerId[]) => [...new Set(servers)].sort();
+  const unheard = distinct(spots.flatMap((one) => one.unheard));
+  const newDisks = distinct(spots.flatMap((one) => (one.canHost ? one.newDisks : [])));
+  return listOf(
+    unheard.length > 0 && listed(unheard),
+    newDisks.length > 0 && `any earlier disk of ${listed(newDisks)}`,
+  ).join(', or on ');
+}
+
+/**
+ * Anyone with write access to an unsigned repository can forge a snapshot. In a signed repository, the snapshots of a
+ * client without a trusted key are ignored.
+ */
+function repositoryIsOurs({ chains, repository, rejected }: Observation): string[] {
+  const isUsed = chains.some(({ source }) => source === 'snapshot');
+  const [first] = rejected.filter(({ source }) => source === 'object');
+  return listOf(
+    ...unsignedAssumption({ isSigned: !isUsed || repository?.isSigned === true }),
+    first !== undefined &&
+      `Objects that no trusted key has signed were not written by a client of this cluster. \`vlog-dr keys list\` shows them; the first is ${first.name}.`,
+  );
+}
+
+/** More logs than this are counted, not named. */
+const LOGS_NAMED = 5;
+
+/**
+ * No probe can show that nothing was deleted from a repository, so the plan names the newest snapshots for the operator
+ * to check.
+ */
+function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation): string[] {
+  if (logs.length === 0) return [];
+  const named = logs.slice(0, LOGS_NAMED).flatMap(({ logId }) => {
+    const ofLog = chains.filter(({ source, chain }) => source === 'snapshot' && chain.logId === logId);
+    const newest = ofLog.sort((a, b) => compareMoments(a.chain, b.chain)).at(-1);
+    const written = newest?.takenAt === undefined ? '' : `, written ${formatMinute(newest.takenAt)}`;
+    return newest === undefined ? [] : [`of log ${logId} is version ${newest.chain.version}${written}`];
+  });
+  const more = logs.length > LOGS_NAMED ? `; and ${logs.length - LOGS_NAMED} more logs` : '';
+  return [
+    `The repository is the one that was in use until the failure. It was never restored from an older copy, and nothing was deleted from it. Its newest snapshot ${named.join('; ')}${more}. If a log was reconfigured after that, do not apply this plan.`,
+  ];
+}
+
+function formatMinute(milliseconds: number): string {
+  return `${new Date(milliseconds).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+}
+
+/**
+ * Reports that the repository is not used to prove the end of a log, because other evidence shows that it is out of
+ * date.
+ */
+export function staleRepository({ logId, end }: Reconstruction): string[] {
+  if (end?.staleRepository === undefined) return [];
+  return [
+    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. It may be a restored older copy.`,
+  ];
+}
+
+/**
+ * Reports the positions that no reachable server holds, and that count as trimmed only because a copy of the chain says
+ * so.
+ */
+export function trustedTrim({ logId, segments, trim }: Reconstruction): string[] {
+  const { confirmed, trimPoint, claimedBy } = trim;
+  const below = trimPoint > confirmed ? [{ from: confirmed, to: trimPoint }] : [];
+  const trimmed = joined([...below, ...segments.flatMap((segment) => segment.trimmed)]);
+  if (claimedBy === undefined || trimmed.length === 0) return [];
+  return [
+    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, not lost. The only evidence for that is ${claimedBy}, and no reachable server has them.`,
+  ];
+}
+
+/**
+ * A copy counts as intact until one of its checksums fails. The plan states this assumption unless every copy was read
+ * for it.
+ */
+function unread({ servers }: Observation): string[] {
+  let [copies, left] = [0, 0];
+  for (const { answer } of servers)
+    for (const { localTail, firstHeld, checkedTo } of answer.kind === 'answered' ? answer.loglets : []) {
+      if (localTail <= firstHeld) continue;
+      copies += 1;
+      if (checkedTo === undefined) left += 1;
+    }
+  return listOf(
+    left > 0 &&
+      `Stored entries are intact unless a server has reported damage: ${left} of ${copies} copies were not read for this plan. Use \`--check-entries\` to read them.`,
+  );
+}
