@@ -152,6 +152,30 @@ export const AIMED: Readonly<Record<string, Profile>> = {
       return { rollback: true, nodesetSize, policies: [durability], rules, trims: 0, caches: false };
     },
   },
+  mixed: {
+    about:
+      'one log moves between all kinds of loglet and is trimmed, while disks are added and replaced, and the MetaStore and the repository are rolled back',
+    servers: [3, 7],
+    logs: 1,
+    segments: [1, 1],
+    appends: [1, 1],
+    weather: CALM,
+    budget: {},
+    snapshots: ['off', 'off', 'required', 'best-effort'],
+    disasters: ['lost'],
+    aim: ({ servers }, rng) => {
+      const nodesetSize = rng.between(2, 3);
+      const durability = rng.pick<Durability>([{ kind: 'all' }, { kind: 'majority' }]);
+      const minNodesetSize = rng.chance(0.7) ? Math.min(nodesetSize, servers - 1) : 2;
+      return {
+        mixedSteps: rng.between(3, 10),
+        ensemble: rng.chance(0.6),
+        nodesetSize,
+        policies: [durability],
+        rules: [{ durability, minNodesetSize, minZones: 0 }],
+      };
+    },
+  },
   advice: {
     about: 'the operator types what `assess` proposes, and nothing else, until nothing is proposed',
     servers: [3, 6],

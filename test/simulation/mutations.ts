@@ -1,3 +1,4 @@
+import { ABSENCE_MUTATIONS } from './absenceMutations.ts';
 import type { Mutation } from './mutation.ts';
 import { STRIPED_MUTATIONS } from './stripedMutations.ts';
 
@@ -374,26 +375,6 @@ export const MUTATIONS: readonly Mutation[] = [
     ],
   },
   {
-    name: 'overlook a sibling on servers that were never checked',
-    profiles: ['rollback'],
-    edits: [{ code: 'if (unchecked.length > 0) found = { of: child, unchecked };', instead: '' }],
-  },
-  {
-    name: 'list a store as checked without asking for its loglets',
-    profiles: ['rollback'],
-    edits: [
-      {
-        code: 'stores: listStores([...inherited, ...clean]),',
-        instead: 'stores: listStores([...inherited, ...reachable]),',
-      },
-    ],
-  },
-  {
-    name: 'inherit the checked stores of a loglet that may have been sealed',
-    profiles: ['rollback'],
-    edits: [{ code: 'input.isEndDecided || showsUnsealed(last, lastCopies);', instead: 'true;' }],
-  },
-  {
     name: 'believe any register that is not empty',
     profiles: ['repository', 'long'],
     edits: [
@@ -434,4 +415,5 @@ export const MUTATIONS: readonly Mutation[] = [
     ],
   },
   ...STRIPED_MUTATIONS,
+  ...ABSENCE_MUTATIONS,
 ];

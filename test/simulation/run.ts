@@ -3,6 +3,7 @@ import { checkAll, type Violation } from './checkers/checkers.ts';
 import { type Aftermath, disasterStrikes } from './disaster.ts';
 import { startFaults } from './faults.ts';
 import { finish } from './finish.ts';
+import { liveThroughMixedHistory } from './mixed/history.ts';
 import type { Recovery } from './recovery.ts';
 import { liveThroughRollback } from './rollback.ts';
 import { type Scenario, scenarioOf } from './scenario.ts';
@@ -93,6 +94,7 @@ async function live(world: World): Promise<RunRecord> {
   const caches: Caches = new Map();
   startFaults(world, 400 + scenario.reconfigurations * 150);
   if (scenario.rollback) return liveThroughRollback(world, plane);
+  if (scenario.mixedSteps > 0) return liveThroughMixedHistory(world);
   const working = work(world, plane, scenario, caches, 'w');
   if (scenario.strike !== undefined) await Promise.race([working, moment(world, scenario.strike)]);
   else if (!scenario.busy) await working;

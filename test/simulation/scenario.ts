@@ -114,6 +114,10 @@ export interface Scenario {
   readonly rollback: boolean;
   /** The logs start with a striped loglet, and reconfigurers switch between the kinds and layouts at random. */
   readonly striped: boolean;
+  /** The cluster has an ensemble for ZooKeeper loglets. */
+  readonly ensemble: boolean;
+  /** The number of steps of a mixed history, which replaces the workload and the disaster (`mixed/history.ts`). */
+  readonly mixedSteps: number;
 }
 
 /** Generates the scenario of a seed. `off` names the features to disable, which is how a failing run is minimized. */
@@ -193,6 +197,8 @@ export function scenarioOf(
     repositoryGone: false,
     rollback: false,
     striped: false,
+    ensemble: false,
+    mixedSteps: 0,
     chores: rng.between(0, profile.changes?.chores ?? 0),
   };
   return without({ ...scenario, ...profile.aim?.(scenario, rng) }, off);

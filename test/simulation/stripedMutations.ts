@@ -69,8 +69,8 @@ export const STRIPED_MUTATIONS: readonly Mutation[] = [
     profiles: ['striped-disks', 'striped-advice'],
     edits: [
       {
-        code: 'const stripes = splitByStripe(info).map((stripe) => judgeStripe(stripe, bounds, context));',
-        instead: 'const stripes = [judgeStripe(info, bounds, context)];',
+        code: 'const stripes = splitByStripe(info).map(',
+        instead: 'const stripes = [info].map(',
       },
     ],
   },

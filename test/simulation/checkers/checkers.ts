@@ -51,6 +51,8 @@ const CHECKERS: readonly Checker[] = [
 const AFTER_ROLLBACK: readonly Checker[] = [provenHidesNoSide, installedIsStored, deniedIsNotThere];
 
 export function checkAll(run: RunRecord): Violation[] {
-  const checkers = run.world.scenario.rollback ? AFTER_ROLLBACK : CHECKERS;
+  const { rollback, mixedSteps } = run.world.scenario;
+  // A mixed history checks each plan and each accepted loss as it happens.
+  const checkers = mixedSteps > 0 ? [] : rollback ? AFTER_ROLLBACK : CHECKERS;
   return [...run.world.oracle.violations, ...checkers.flatMap((check) => [...check(run)])];
 }

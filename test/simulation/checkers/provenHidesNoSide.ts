@@ -7,7 +7,7 @@ import type { Checker, Violation } from './checkers.ts';
  * Invariant 7: after an old register was restored and the log continued from it, a proven plan contains every
  * acknowledged entry that a disk still holds.
  *
- * One case is exempt, because every plan prints it as an assumption (protocol §5): the plan contains only the original
+ * One case is exempt if the plan prints it as an assumption (protocol §5): the plan contains only the original
  * side, and no responding server has a trace of the loglets built on the restored register.
  */
 export const provenHidesNoSide: Checker = function* ({ world }): Iterable<Violation> {
@@ -15,7 +15,8 @@ export const provenHidesNoSide: Checker = function* ({ world }): Iterable<Violat
   for (const { from, observation, plan } of world.observations) {
     for (const log of plan.logs.filter(({ verdict }) => verdict === 'proven')) {
       const planned = new Set(log.segments.map(({ logletId }) => logletId));
-      const isAssumedAway = !mentionsAny(observation, afterRestore);
+      const isPrinted = plan.assumptions.some((text) => text.includes('restored older register'));
+      const isAssumedAway = isPrinted && !mentionsAny(observation, afterRestore);
       const hidden = world.oracle.acked.find(
         ({ logId, logletId, position }) =>
           logId === log.logId &&

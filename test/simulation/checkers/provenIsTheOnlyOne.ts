@@ -55,7 +55,9 @@ function circumstanceOf({ log, observation: { servers, chains } }: Judged): stri
 
 const JUDGED = new WeakMap<Observation, Judged[]>();
 
-function judgedIn({ world: { observations } }: RunRecord): Judged[] {
+function judgedIn({ world: { observations, scenario } }: RunRecord): Judged[] {
+  // The enumeration assumes that the register was never rolled back.
+  if (scenario.rollback || scenario.mixedSteps > 0) return [];
   return observations.flatMap(({ observation, plan }) => {
     const before = JUDGED.get(observation);
     if (before !== undefined) return before;

@@ -27,10 +27,10 @@ const CONTROL_TIMEOUT_MS = 1_000;
 /** A sequencer times out and responds by itself after five seconds. */
 const APPEND_TIMEOUT_MS = 8_000;
 
-/** One LogServer as one process sees it: the production node behind the simulated network. */
+/** One LogServer or ensemble as one process sees it: the production code behind the simulated network. */
 export function logServerSeenBy(
   from: SimProcess,
-  server: MemoryLogServer,
+  server: LogServer & Partial<Pick<MemoryLogServer, 'disk'>>,
   parts: {
     readonly network: Network;
     readonly watch: ServerWatch;
@@ -39,7 +39,7 @@ export function logServerSeenBy(
   },
 ): LogServer {
   const { network, watch } = parts;
-  const to = server.serverId;
+  const { serverId: to, reserve } = server;
   const control = <T>(what: string, run: () => Promise<T>): Promise<T> =>
     network.call(from, to, { what, timeoutMs: CONTROL_TIMEOUT_MS }, run);
   const once = <T>(what: string, timeoutMs: number, run: () => Promise<T>): Promise<T> => {
@@ -92,12 +92,12 @@ export function logServerSeenBy(
     acknowledgedTail: (...args) => control('acknowledgedTail', () => server.acknowledgedTail(...args)),
     store: (request) =>
       control(`store ${request.entries.length}`, async () => {
-        const wasSealed = server.disk.loglets.get(request.logletId)?.sealed === true;
+        const wasSealed = server.disk?.loglets.get(request.logletId)?.sealed === true;
         const answer = await server.store(request);
         watch.stored(to, request, answer.ok, wasSealed);
         return answer;
       }),
-    reserve: (...args) => once('reserve', CONTROL_TIMEOUT_MS, () => server.reserve(...args)),
+    ...(reserve && { reserve: (...args) => once('reserve', CONTROL_TIMEOUT_MS, () => reserve(...args)) }),
     append: (logletId, payloads, part) =>
       once(`append ${payloads.length}`, APPEND_TIMEOUT_MS, async () => {
         const sealedBefore = watch.sealedOnQuorum(logletId);
@@ -156,7 +156,7 @@ async function troubling<T extends object>(
 async function* inventory(
   { network, cutStreams }: { readonly network: Network; readonly cutStreams: () => boolean },
   from: SimProcess,
-  server: MemoryLogServer,
+  server: LogServer,
   query: Parameters<LogServer['inventory']>[0],
 ): AsyncGenerator<InventoryItem> {
   const call = { what: 'inventory', timeoutMs: CONTROL_TIMEOUT_MS };

@@ -38,6 +38,17 @@ export class SimRepository {
     for await (const key of this.objects.list('')) await this.objects.delete(key);
   }
 
+  /** Copies all objects. Returns a function that puts this copy back in place of the repository. */
+  async copy(): Promise<() => Promise<void>> {
+    const copied = await Promise.all(
+      (await this.#keys('')).map(async (key) => ({ key, bytes: await this.objects.get(key) })),
+    );
+    return async () => {
+      await this.destroy();
+      for (const { key, bytes } of copied) if (bytes !== undefined) await this.objects.put(key, bytes);
+    };
+  }
+
   /** Hides the newest `count` documents, so that the repository responds with stale data. */
   async growStale(count: number): Promise<void> {
     const keys = (await this.#keys('')).filter((key) => key.includes('/logs/'));

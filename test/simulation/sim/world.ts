@@ -1,5 +1,6 @@
 import type { Chain, SnapshotPolicy } from '../../../src/core/chain.ts';
 import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
+import type { SuccessorRule } from '../../../src/core/durability.ts';
 import type { DrError } from '../../../src/core/errors.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
 import { compareGenerations, FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
@@ -27,6 +28,7 @@ import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { soundCopyExists } from '../oracle/disks.ts';
 import { Oracle, textOf } from '../oracle/oracle.ts';
 import type { Scenario } from '../scenario.ts';
+import { SimEnsemble } from './ensemble.ts';
 import { logServerSeenBy, type ServerWatch } from './logServer.ts';
 import { SimMetaStore } from './metaStore.ts';
 import { Network } from './network.ts';
@@ -50,6 +52,10 @@ export class World {
   readonly repository = new SimRepository();
   readonly metaStores = new Map<string, SimMetaStore>();
   readonly servers = new Map<ServerId, MemoryLogServer>();
+  /** The ensemble for ZooKeeper loglets, if the scenario has one. */
+  readonly ensemble: SimEnsemble | undefined;
+  /** The successor rules in the configuration. */
+  rules: readonly SuccessorRule[];
   readonly logIds: readonly LogId[];
   readonly wiped = new Set<ServerId>();
   /** Servers that were killed permanently and are never restarted. */
@@ -88,7 +94,9 @@ export class World {
     this.oracle = new Oracle(() => this.scheduler.elapsed);
     this.#accidents = new Rng(seed, 'accidents');
     this.logIds = Array.from({ length: scenario.logs }, (_, index) => logId(`log${index + 1}`));
-    for (let index = 1; index <= scenario.servers; index += 1) this.#addServer(index);
+    for (let index = 1; index <= scenario.servers; index += 1) this.addServer(FIRST_GENERATION);
+    this.ensemble = scenario.ensemble ? new SimEnsemble(CLUSTER_ID, this.process('ensemble')) : undefined;
+    this.rules = scenario.rules;
     this.addMetaStore('metastore');
     const slow = new Rng(seed, 'repository');
     this.repository.delay = (from) => this.#repositoryDelay(from, slow);
@@ -116,6 +124,7 @@ export class World {
       repositoryId: REPOSITORY_ID,
       now: this.scheduler.now,
     });
+    await this.ensemble?.admit(FIRST_GENERATION);
   }
 
   rng(stream: string): Rng {
@@ -206,13 +215,14 @@ export class World {
     return {
       durability,
       nodesetSize,
-      nextRules: this.scenario.rules,
+      nextRules: this.rules,
       snapshots: this.snapshotPolicy(),
     };
   }
 
   logServersFor(process: SimProcess): Map<ServerId, LogServer> {
-    return new Map(this.serverList().map((server) => [server.serverId, this.#seenBy(process, server)]));
+    const stores = [...this.serverList(), ...(this.ensemble ? [this.ensemble.storeFor(process)] : [])];
+    return new Map(stores.map((store) => [store.serverId, this.#seenBy(process, store)]));
   }
 
   snapshotsFor(process: SimProcess): Snapshots | undefined {
@@ -259,7 +269,11 @@ export class World {
       clusterId: CLUSTER_ID,
       name: 'simulated',
       logServers: this.logServersFor(process),
-      locations: new Map(this.serverList().map((server) => [server.serverId, server.disk.server.location])),
+      locations: new Map([
+        ...this.serverList().map(({ serverId, disk }) => [serverId, disk.server.location] as const),
+        ...(this.ensemble ? [[this.ensemble.serverId, this.ensemble.location] as const] : []),
+      ]),
+      ...(this.ensemble && { ensemble: this.ensemble }),
       metaStore: this.metaStore(metaStore).seenBy(process, this.network),
       ...(snapshots && { snapshots }),
       ...(chainCache && { chainCache }),
@@ -390,7 +404,7 @@ export class World {
     return this.servers.get(id)?.disk;
   }
 
-  #seenBy(process: SimProcess, server: MemoryLogServer): LogServer {
+  #seenBy(process: SimProcess, server: LogServer): LogServer {
     return logServerSeenBy(process, server, {
       network: this.network,
       watch: this.#watch,
@@ -399,7 +413,9 @@ export class World {
     });
   }
 
-  #addServer(index: number): void {
+  /** Adds a server to the configuration. Without a generation, it must be admitted. */
+  addServer(generation?: Generation): ServerId {
+    const index = this.servers.size + 1;
     const id = serverId(`s${index}`);
     const process = new SimProcess(id, this.scheduler, this.seed);
     const peers = new Map<ServerId, LogServer>();
@@ -407,7 +423,7 @@ export class World {
       serverId: id,
       clusterId: CLUSTER_ID,
       location: `r1/z${((index - 1) % this.scenario.zones) + 1}`,
-      generation: FIRST_GENERATION,
+      ...(generation && { generation }),
       clock: process.clock,
       random: process.random,
       appendTimeoutMs: 2_000,
@@ -424,6 +440,7 @@ export class World {
     this.#processes.set(id, process);
     this.servers.set(id, server);
     this.watchDisk(id);
+    return id;
   }
 
   processNamed(name: string): SimProcess | undefined {

@@ -1,0 +1,16 @@
+import { expect, test } from 'vitest';
+import { search } from './exhaustive/search.ts';
+
+test.each([
+  ['all', 2],
+  ['majority', 3],
+] as const)(
+  'no history of two reconfigurations and one fault is wrongly proven under %s',
+  (kind, nodesetSize) => {
+    const result = search({ servers: 4, reconfigurations: 2, faults: 1, durability: { kind }, nodesetSize });
+    expect(result.counterexample).toBeUndefined();
+    expect(result.states).toBeGreaterThan(100);
+    // Some rebuilds must be proven although an entry is out of reach, or the judge would have had nothing to judge.
+    expect(result.proven).toBeGreaterThan(0);
+  },
+);

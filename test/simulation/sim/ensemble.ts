@@ -1,0 +1,46 @@
+import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../../src/core/ensemble.ts';
+import type { Generation } from '../../../src/core/generation.ts';
+import { type ClusterId, serverId } from '../../../src/core/ids.ts';
+import type { Ensemble } from '../../../src/engines/native/cluster.ts';
+import { ZooKeeperStore } from '../../../src/log/zookeeper/store/ZooKeeperStore.ts';
+import { MemoryZooKeeper } from '../../support/memory/zookeeper.ts';
+import type { SimProcess } from './simProcess.ts';
+
+/** A ZooKeeper ensemble for loglets: the production store of each client, on znodes in memory. */
+export class SimEnsemble implements Ensemble {
+  readonly serverId = serverId('zk');
+  readonly location = ENSEMBLE_LOCATION;
+  readonly url = 'zk://simulated/loglets';
+  readonly znodes = new MemoryZooKeeper();
+  readonly #clusterId: ClusterId;
+  readonly #operator: SimProcess;
+
+  constructor(clusterId: ClusterId, operator: SimProcess) {
+    this.#clusterId = clusterId;
+    this.#operator = operator;
+  }
+
+  storeFor({ clock, random }: SimProcess): ZooKeeperStore {
+    return new ZooKeeperStore({
+      session: this.znodes,
+      serverId: this.serverId,
+      clusterId: this.#clusterId,
+      location: this.location,
+      software: 'memory',
+      clock,
+      random,
+      timeoutMs: 1_000,
+    });
+  }
+
+  async members(): Promise<EnsembleMember[]> {
+    return [{ address: 'simulated:2181', ...(this.znodes.isDown && { problem: 'it is down' }) }];
+  }
+
+  async admit(generation: Generation): Promise<void> {
+    if (this.znodes.isDown) return;
+    const store = this.storeFor(this.#operator);
+    const status = await store.status();
+    if (status.generation === undefined) await store.admit(generation, status.storeId);
+  }
+}
