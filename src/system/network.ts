@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -110,9 +110,17 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
+const PORT_CLAIMS = `vlog-dr-ports-${process.getuid?.() ?? 0}`;
+
+/** Makes a process that has this temporary directory share the port reservations of this process. */
+export async function sharePortClaims(dir: string): Promise<void> {
+  await mkdir(join(tmpdir(), PORT_CLAIMS), { recursive: true });
+  await symlink(join(tmpdir(), PORT_CLAIMS), join(dir, PORT_CLAIMS));
+}
+
 /** Reserves a port. All processes of this user share the reservations, as one file for each recently allocated port. */
 async function claim(port: number): Promise<boolean> {
-  const claims = join(tmpdir(), `vlog-dr-ports-${process.getuid?.() ?? 0}`);
+  const claims = join(tmpdir(), PORT_CLAIMS);
   const file = join(claims, String(port));
   const claimedAt = (await stat(file).catch(() => undefined))?.mtimeMs ?? 0;
   if (claimedAt > Date.now() - CLAIMED_MS) return false;

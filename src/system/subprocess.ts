@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { causeOf } from '../core/errors.ts';
 import { errorCode } from './files.ts';
+import { sharePortClaims } from './network.ts';
 
 export interface Subprocess {
   readonly program: string;
@@ -38,6 +39,7 @@ export async function runSubprocess(launch: Subprocess): Promise<Exited> {
   let dir: string | undefined;
   try {
     dir = await mkdtemp(join(tmpdir(), 'vlog-dr-'));
+    await sharePortClaims(dir);
     const output = await open(join(dir, 'output.txt'), 'a+');
     try {
       const [code, killedBy] = await runInGroup(

@@ -31,9 +31,11 @@ export interface CheckedArchive {
   /** The newest base of the newest history. `problems` prevent a restore of the latest moment from it. */
   readonly newestBase?: { readonly ref: BaseRef; readonly problems: readonly ArchiveProblem[] };
   readonly bases: readonly BaseRef[];
+  /** The bases that were read and that lack a chunk. */
+  readonly incompleteBases: readonly BaseRef[];
 }
 
-type ReadBase = (BaseOutline & { readonly chunks: readonly string[] }) | ArchiveProblem;
+type Outline = BaseOutline & { readonly chunks: readonly string[] };
 
 const PARALLEL_REQUESTS = 8;
 /** A restore also uses a register set that was taken this long after the moment. */
@@ -49,7 +51,7 @@ export class ArchiveCheck {
   readonly #damage: KnownDamage;
   readonly #checksEveryBase: boolean;
   /** Bases are immutable, so a repeated check reads each of them only once. */
-  readonly #outlines = new Map<string, ReadBase>();
+  readonly #outlines = new Map<string, Outline>();
   #chunks: ReadonlySet<string> = new Set();
   #keys = new Set<string>();
 
@@ -98,6 +100,9 @@ export class ArchiveCheck {
       ),
       ...(newestBase && { newestBase }),
       bases,
+      incompleteBases: bases.filter(({ key }) =>
+        this.#outlines.get(key)?.chunks.some((digest) => !this.#chunks.has(digest)),
+      ),
     };
   }
 
@@ -144,7 +149,7 @@ export class ArchiveCheck {
     }
   }
 
-  async #read(ref: BaseRef): Promise<ReadBase> {
+  async #read(ref: BaseRef): Promise<Outline | ArchiveProblem> {
     const known = this.#outlines.get(ref.key);
     if (known !== undefined) return known;
     const item = await this.#bases.read(ref);

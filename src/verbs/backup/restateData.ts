@@ -6,7 +6,7 @@ import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
 import { takeContinuedBase } from '../../engines/restate/archive/continuedBase.ts';
 import { toLogRange } from '../../engines/restate/archive/summary.ts';
 import type { BaseDeps } from '../../engines/restate/base.ts';
-import { refillHoles } from '../../engines/restate/refillHoles.ts';
+import { repairArchive } from '../../engines/restate/repairArchive.ts';
 import { KnownDamage } from '../../repository/checks/KnownDamage.ts';
 import type { BaseRef } from '../../repository/restateBases/Bases.ts';
 import { ArchiveCheck, findUsableBase } from '../../repository/restateRecords/check.ts';
@@ -50,8 +50,8 @@ export async function backupRecords(
   const damage = await KnownDamage.read(archive.repository, archive.fingerprint);
   const intact = new RecordArchive(damage.intact, archive.fingerprint);
   try {
-    const { holes } = await new ArchiveCheck(damage, archive.fingerprint).runTwiceIfDamaged();
-    await refillHoles(deps, intact, last.history, holes.get(last.history.number) ?? []);
+    const check = new ArchiveCheck(damage, archive.fingerprint, { checksEveryBase: true });
+    await repairArchive(deps, intact, await check.runTwiceIfDamaged());
     base = await findUsableBase(intact, last.history);
     if (base === undefined || base.at < deps.clock.now() - BASE_EVERY_MS)
       base = await takeContinuedBase({ ...deps, repository: damage.intact }, deps.random.ulid(), async () => {

@@ -127,7 +127,7 @@ async function beginRestate(
   const { checkMs } = parseOptions(options);
   const counted = new CountedRepository(repository);
   const { damage } = counted;
-  const { clock } = connection;
+  const { clock, partitionSnapshots } = connection;
   // Damaged sets and chunks are hidden from the writers, so that a new backup does not rely on them.
   const backups = new SetBackups({ repository: damage.intact, clock, writtenBy: `vlog-dr ${version}` });
   // An explicit --check-every applies to every register.
@@ -143,7 +143,8 @@ async function beginRestate(
     repository: repository.url,
     repositoryId: null,
     counted,
-    inspect: (keeper) => new RestateInspector({ ...deps, clock, damage, registers, data, keeper }),
+    inspect: (keeper) =>
+      new RestateInspector({ ...deps, clock, partitionSnapshots, damage, registers, data, keeper }),
   };
 }
 

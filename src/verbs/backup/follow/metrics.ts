@@ -109,9 +109,10 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
 }
 
 function listCheckMetrics(status: NonNullable<FollowStatus['checks']>, now: number): Metric[] {
-  const { checkedAt, everyMs, readSince = checkedAt, problems, problemsTotal } = status;
+  const { checkedAt, checks, everyMs, readSince = checkedAt, problems, problemsTotal } = status;
   return [
     one('verify_age_seconds', 'Time since the objects were last checked to exist.', seconds(now - checkedAt)),
+    counter('verify_checks_total', 'Completed checks of the repository.', checks),
     one('verify_interval_seconds', 'The current pause between two checks.', seconds(everyMs)),
     one(
       'verify_read_age_seconds',

@@ -21,6 +21,7 @@ export interface CheckSchedule {
 export interface CheckStatus {
   /** When the last complete check began, or when the follower started if there has been none. */
   readonly checkedAt: number;
+  readonly checks: number;
   readonly everyMs: number;
   /** See `ContentReader.readSince`. */
   readonly readSince: number | undefined;
@@ -54,6 +55,7 @@ export class RepositoryChecker {
   readonly #reader: ContentReader;
   #everyMs: number;
   #checkedAt: number;
+  #checks = 0;
   /** The keys of the unusable objects that the last check found. */
   #unusable: ReadonlySet<string> = new Set();
   #problemsTotal = 0;
@@ -72,6 +74,7 @@ export class RepositoryChecker {
   get status(): CheckStatus {
     return {
       checkedAt: this.#checkedAt,
+      checks: this.#checks,
       everyMs: this.#everyMs,
       readSince: this.#reader.readSince,
       problems: this.#unusable.size,
@@ -107,6 +110,7 @@ export class RepositoryChecker {
     const before = this.#problemsTotal;
     const found = await this.#inspect(inspector, cluster, signal);
     this.#checkedAt = began;
+    this.#checks += 1;
     const isSettled = !(await this.#repairIfDue(found, this.#problemsTotal > before, signal));
     await this.#damage.save(cluster, this.#deps.clock.now());
     return isSettled;

@@ -1,9 +1,9 @@
 import { momentText } from '../../../../cli/text.ts';
 import { findExtent, type History } from '../../../../core/restate/history.ts';
 import type { ArchiverDeps } from '../../../../engines/restate/archive/Archiver.ts';
-import { refillHoles } from '../../../../engines/restate/refillHoles.ts';
+import { repairArchive } from '../../../../engines/restate/repairArchive.ts';
 import type { KnownDamage, ObjectProblem } from '../../../../repository/checks/KnownDamage.ts';
-import { listed } from '../../../../repository/Repository.ts';
+import { listed, type Repository } from '../../../../repository/Repository.ts';
 import { idOf } from '../../../../repository/registerSets.ts';
 import { type BaseRef, Bases } from '../../../../repository/restateBases/Bases.ts';
 import { ArchiveCheck, type CheckedArchive } from '../../../../repository/restateRecords/check.ts';
@@ -19,6 +19,7 @@ import { PointList } from './PointList.ts';
 
 interface RestateInspectorDeps extends Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> {
   readonly damage: KnownDamage;
+  readonly partitionSnapshots: Repository | undefined;
   readonly registers: Pick<SetFollower, 'saved' | 'saveAgain'>;
   /** Absent without `--data`. */
   readonly data:
@@ -115,12 +116,13 @@ class ClusterInspector {
         const isState = ({ key }: ObjectProblem): boolean => this.#isBatchOrCheckpoint(key, written.history);
         if ([...ofBatches, ...checked.problems].some(isState)) data?.records.requestCompaction();
         if (written.history && ofStart.length > 0) await this.#rewriteStart(written.history);
-        if (ofPoint.length > 0) keeper?.request();
-        const refilled = new Set<ObjectProblem>();
+        let solved = new Set<string>();
         try {
-          for (const problem of await this.#refill(checked, signal)) refilled.add(problem);
+          solved = await repairArchive({ ...this.#deps, signal }, this.#archive, checked);
         } finally {
-          if (ofBase?.problems.some((problem) => !refilled.has(problem))) data?.bases.replace(ofBase.ref.at);
+          const isSolved = ({ key }: ObjectProblem): boolean => solved.has(key);
+          if (!ofPoint.every(isSolved)) keeper?.request();
+          if (ofBase !== undefined && !ofBase.problems.every(isSolved)) data?.bases.replace(ofBase.ref.at);
         }
       },
     };
@@ -195,14 +197,5 @@ class ClusterInspector {
       if (current !== undefined) this.#firstBases.set(number, current);
     }
     return problems;
-  }
-
-  /** Returns the problems that are solved. Only the newest history can still be in the cluster. */
-  async #refill({ histories, holes }: CheckedArchive, signal: AbortSignal): Promise<ObjectProblem[]> {
-    const history = histories.at(-1);
-    if (history === undefined) return [];
-    const own = holes.get(history.number) ?? [];
-    const left = await refillHoles({ ...this.#deps, signal }, this.#archive, history, own);
-    return own.filter((hole) => !left.includes(hole)).map(({ problem }) => problem);
   }
 }

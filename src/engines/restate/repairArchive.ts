@@ -1,4 +1,7 @@
 import { findExtent, type History } from '../../core/restate/history.ts';
+import type { Repository } from '../../repository/Repository.ts';
+import { Bases } from '../../repository/restateBases/Bases.ts';
+import type { CheckedArchive } from '../../repository/restateRecords/check.ts';
 import { encodeRecordObject } from '../../repository/restateRecords/format.ts';
 import type { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
 import type { Hole } from '../../repository/restateRecords/restorable.ts';
@@ -6,6 +9,7 @@ import { encodeRun } from '../../repository/restateRecords/runs.ts';
 import type { ArchiverDeps } from './archive/Archiver.ts';
 import { type ClusterView, ClusterWatch } from './archive/ClusterWatch.ts';
 import { emptyExtent, LogTailer } from './archive/LogTailer.ts';
+import { recopyChunks } from './recopyChunks.ts';
 
 type RefillDeps = Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> & {
   readonly signal?: AbortSignal | undefined;
@@ -14,23 +18,29 @@ type RefillDeps = Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> & {
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
 /**
- * Archives the records of lost chunks again, as far as the cluster has not trimmed them. Returns the holes that are
- * not completely filled.
+ * Replaces the lost chunks of snapshots and records, as far as Restate still has their content. Returns the keys of the
+ * problems that are solved.
  */
-export async function refillHoles(
-  deps: RefillDeps,
+export async function repairArchive(
+  deps: RefillDeps & { readonly partitionSnapshots?: Repository | undefined },
   archive: RecordArchive,
-  history: History,
-  holes: readonly Hole[],
-): Promise<Hole[]> {
-  if (holes.length === 0) return [];
+  { histories, holes, incompleteBases }: CheckedArchive,
+): Promise<Set<string>> {
+  const { partitionSnapshots: source, signal } = deps;
+  const bases = new Bases(archive.repository, archive.fingerprint);
+  const solved = new Set(source && (await recopyChunks({ source, signal }, bases, incompleteBases)));
+  // Only the records of the newest history can still be in the cluster.
+  const history = histories.at(-1);
+  const own = (history && holes.get(history.number)) ?? [];
+  if (history === undefined || own.length === 0) return solved;
   const view = await new ClusterWatch(deps).poll();
-  if (view.nodes.fingerprint !== archive.fingerprint) return [...holes];
-  const left: Hole[] = [];
-  for (const hole of holes) if (!(await refill(deps, view, { archive, history, hole }))) left.push(hole);
-  return left;
+  if (view.nodes.fingerprint !== archive.fingerprint) return solved;
+  for (const hole of own)
+    if (await refill(deps, view, { archive, history, hole })) solved.add(hole.problem.key);
+  return solved;
 }
 
+/** Archives the records of a hole that the cluster has not trimmed, and returns whether those were all. */
 async function refill(
   deps: RefillDeps,
   view: ClusterView,
