@@ -37,6 +37,36 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Restate's record archive is not keeping up, so the cluster cannot be restored to a recent point in time. Run `vlog-dr assess`.
+      - alert: VlogDrNotRestorable
+        expr: vlog_dr_alarms{kind="backupDamaged"} > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: Objects of the newest backup are missing or damaged, and the follower has not replaced them.
+          action: Run `vlog-dr assess`.
+      - alert: VlogDrObjectsLost
+        expr: increase(vlog_dr_lost_objects_total[1h]) > 0 or vlog_dr_unusable_objects > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: Something deletes or damages objects in the repository. Older backups may be lost.
+          action: Run `vlog-dr doctor` to check the lifecycle rules, and `vlog-dr backups verify --data` to see what is left.
+      - alert: VlogDrBackupsUnchecked
+        expr: vlog_dr_verify_age_seconds > 3 * vlog_dr_verify_interval_seconds
+        for: 15m
+        labels: { severity: page }
+        annotations:
+          summary: The follower cannot check the repository, so it is unknown whether the backups can be restored.
+      - alert: VlogDrTestRestoreFailed
+        expr: vlog_dr_test_restore_ok == 0
+        labels: { severity: page }
+        annotations:
+          summary: The last test restore failed, or its check command did.
+          action: Run `vlog-dr assess` to see the reason.
+      - alert: VlogDrTestRestoreOverdue
+        expr: vlog_dr_test_restore_age_seconds > 2 * vlog_dr_test_restore_interval_seconds + 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: The follower has missed at least two scheduled test restores.
       - alert: VlogDrMetaStoreUnwell
         expr: vlog_dr_metastore_health < 2
         for: 2m

@@ -11,6 +11,20 @@ config: ""
 # More flags of `vlog-dr backup --follow`, such as ["--restore-points=15m"].
 extraArgs: []
 
+testRestore:
+  # How often the follower restores the newest backup inside its pod, such as 1d. Empty: never.
+  interval: ""
+  # A shell command that must succeed on the restored data. A script in `filesSecret` is `sh /etc/vlog-dr/NAME`.
+  check: ""
+  # Restate only: the image of your Restate nodes. Its `restate-server` is copied into the pod.
+  restateImage: ""
+  # The volume for /tmp, which must hold the restored data. Default: an emptyDir.
+  volume: {}
+  # These replace `resources`, because the temporary server runs in the follower's container.
+  resources:
+    requests: { cpu: 250m, memory: 1Gi }
+    limits: { memory: 2Gi }
+
 # A Secret whose entries become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 credentialsSecret: ""
 # A Secret with the key, token and certificate files that the configuration names. They appear next to vlog-dr.yaml.

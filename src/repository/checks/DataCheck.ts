@@ -4,6 +4,7 @@ import { largest } from '../../core/compare.ts';
 import type { ClusterId, LogId, LogletId } from '../../core/ids.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { dataOfKey, decodeDataManifest, objectKey, type SegmentRef } from '../data/format.ts';
+import type { LogArchive } from '../data/LogArchive.ts';
 import { type Repository, readObject } from '../Repository.ts';
 import type { NativePoint } from '../snapshots/restorePoint.ts';
 import type { ObjectProblem } from './KnownDamage.ts';
@@ -34,6 +35,23 @@ export function listPromised({ logs }: NativePoint): Promised[] {
       to,
       manifest: manifest.key,
     })),
+  );
+}
+
+/** Lists the segments of a log that have a manifest, and whose untrimmed entries are still covered by objects. */
+export async function listStoredSegments(
+  archive: LogArchive,
+  { logId, trimPoint }: Chain,
+): Promise<SegmentRef[]> {
+  const refs: SegmentRef[] = [];
+  const objects = new Map<string, DataObject[]>();
+  for await (const named of archive.names(logId)) {
+    if (named.kind === 'segment') refs.push(named.ref);
+    if (named.kind === 'object') append(objects, named.logletId, named.object);
+  }
+  return refs.filter(
+    ({ logletId, from, end }) =>
+      coverageOf(objects.get(logletId) ?? [], { from: largest(from, trimPoint), to: end }).gaps.length === 0,
   );
 }
 

@@ -1,6 +1,8 @@
+import { PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { Repository } from '../Repository.ts';
+import { sameBytes } from '../snapshots/documents.ts';
 import { type CheckedCluster, type Damage, openDamageReports } from './documents.ts';
 
 /** An object that a backup needs and that cannot be used. */
@@ -103,6 +105,12 @@ export function hideObjects(repository: Repository, hidden: HiddenKeys): Reposit
     putIfAbsent: async (key, bytes, digest) => {
       if (!hidden.has(key)) return await repository.putIfAbsent(key, bytes, digest);
       await repository.put(key, bytes);
+      // Under Object Lock, reads keep returning the locked version.
+      if (!sameBytes((await repository.get(key)) ?? new Uint8Array(), bytes))
+        throw new PortError('corrupt', {
+          subject: `replace ${key}`,
+          message: 'the old content is still returned',
+        });
       hidden.delete(key);
       return 'created';
     },

@@ -83,9 +83,10 @@ test('without a follower, assess and doctor notice lost entries, and their advic
   await sandbox.must(0, 'restore-point', 'create', '--name', 'old');
   await sandbox.must(0, 'backup');
   expect((await assess(0)).restorePoint).toMatchObject({ checkedAt: expect.any(Number), problems: [] });
-  const [key = ''] = await spoiler.list(/\.entries$/);
+  const [key = ''] = await spoiler.list(/\/data\/1\/.*\/0{19}-.*\.entries$/);
   await spoiler.spoil(key, 'remove');
-  const { restorePoint, next } = await assess(3);
+  const { restorePoint, next, logs } = await assess(3);
+  expect(logs[0]?.data?.upTo ?? '0').toBe('0');
   expect(restorePoint?.problems).toEqual([expect.stringContaining(key)]);
   expect(next).toMatchObject({ command: expect.stringContaining('restore-point create') });
   expect((await sandbox.must(3, 'assess')).stdout).not.toContain('can be restored to it');

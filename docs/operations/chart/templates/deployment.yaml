@@ -1,3 +1,11 @@
+{{- $test := .Values.testRestore }}
+{{- $args := list "backup" "--follow" "--metrics-port=9464" "--metrics-host=0.0.0.0" "--json" }}
+{{- if $test.interval }}{{ $args = append $args (printf "--test-restore=%v" $test.interval) }}{{ end }}
+{{- if $test.check }}
+{{- if not $test.interval }}{{ fail "testRestore.check requires testRestore.interval" }}{{ end }}
+{{- $args = append $args (printf "--test-restore-check=%s" $test.check | replace "$" "$$") }}
+{{- end }}
+{{- $copiesRestate := and $test.interval $test.restateImage }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -36,14 +44,30 @@ spec:
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
+      {{- if $copiesRestate }}
+      initContainers:
+        - name: restate-server
+          image: {{ quote $test.restateImage }}
+          command: [cp, /usr/local/bin/restate-server, /opt/restate/]
+          resources: {{ toJson $test.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: restate, mountPath: /opt/restate }
+      {{- end }}
       containers:
         - name: follow
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion | toString) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: {{ concat (list "backup" "--follow" "--metrics-port=9464" "--metrics-host=0.0.0.0" "--json") .Values.extraArgs | toJson }}
+          args: {{ concat $args .Values.extraArgs | toJson }}
           env:
             - { name: VLOG_DR_CONFIG, value: /etc/vlog-dr/vlog-dr.yaml }
             - { name: VLOG_DR_STATE_DIR, value: /var/lib/vlog-dr }
+            {{- if $copiesRestate }}
+            - { name: VLOG_DR_RESTATE_SERVER, value: /opt/restate/restate-server }
+            {{- end }}
           {{- with .Values.credentialsSecret }}
           envFrom:
             - secretRef: { name: {{ quote . }} }
@@ -53,7 +77,7 @@ spec:
           # There is no liveness probe, because the follower must keep running while the metadata store is down.
           readinessProbe:
             httpGet: { path: /health, port: metrics }
-          resources: {{ toJson .Values.resources }}
+          resources: {{ toJson (ternary .Values.resources $test.resources (empty $test.interval)) }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -62,6 +86,9 @@ spec:
             - { name: config, mountPath: /etc/vlog-dr, readOnly: true }
             - { name: state, mountPath: /var/lib/vlog-dr }
             - { name: tmp, mountPath: /tmp }
+            {{- if $copiesRestate }}
+            - { name: restate, mountPath: /opt/restate, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           projected:
@@ -79,4 +106,8 @@ spec:
           emptyDir: {}
           {{- end }}
         - name: tmp
+          {{- toYaml ($test.volume | default (dict "emptyDir" dict)) | nindent 10 }}
+        {{- if $copiesRestate }}
+        - name: restate
           emptyDir: {}
+        {{- end }}

@@ -23,6 +23,7 @@ import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
 import { committedLowerBound, tailAnswer } from '../../../core/tail.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import type { Sequencers } from '../../../engines/native/clusterState.ts';
+import { listStoredSegments } from '../../../repository/checks/DataCheck.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 
@@ -226,8 +227,8 @@ async function standingOrNothing(archive: LogArchive, chain: Chain): Promise<Dat
 }
 
 async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataStanding> {
-  const { logId, trimPoint, segments } = chain;
-  const refs = await archive.segments(logId);
+  const { trimPoint, segments } = chain;
+  const refs = await listStoredSegments(archive, chain);
   let upTo: Position | undefined;
   let whole = 0;
   for (const { logletId, start, end, archive: place } of segments) {

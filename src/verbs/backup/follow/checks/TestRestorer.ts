@@ -80,6 +80,8 @@ export class TestRestorer {
     const results = this.#deps.results();
     if (results === undefined) return READY_POLL_MS;
     await this.#adopt(results);
+    // The repository has lost the result, or refused it earlier.
+    if (this.#last !== undefined && this.#stored === undefined) await results.add(this.#last, clock.now());
     if (this.#timeLeft() > 0) return this.#timeLeft();
     if (this.#last === undefined && !(await isReady())) return READY_POLL_MS;
     const startedAt = clock.now();
@@ -119,6 +121,7 @@ export class TestRestorer {
   /** Returns whether the repository has a new result. */
   async #adopt(results: CheckResults<TestRestore>): Promise<boolean> {
     const result = await results.newest();
+    if (result === undefined) this.#stored = undefined;
     if (result === undefined || JSON.stringify(result) === this.#stored) return false;
     this.#stored = JSON.stringify(result);
     this.#show(result);
