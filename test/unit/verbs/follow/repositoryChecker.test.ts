@@ -45,7 +45,8 @@ function createChecker(repository: Repository, bytesPerHour = Infinity) {
 
 async function followLongChain(difference: Partial<Chain> = {}) {
   const repository = new MemoryRepository();
-  const snapshots = new Snapshots({ repository, ...fixedParts });
+  const clock = new VirtualClock();
+  const snapshots = new Snapshots({ repository, ...fixedParts, clock });
   const repositoryId = await snapshots.ensureRepositoryIdentity();
   await snapshots.saveConfig('the configuration');
   const policy = difference.snapshots && { snapshots: { ...difference.snapshots, repositoryId } };
@@ -60,7 +61,7 @@ async function followLongChain(difference: Partial<Chain> = {}) {
     listHeld: () => [held],
     keeper: undefined,
   });
-  const check = () => checker.check(inspector, signal);
+  const check = () => clock.sleep(1_000).then(() => checker.check(inspector, signal));
   expect(await check()).toBe(true);
   return { repository, snapshots, held, events, check };
 }
@@ -122,9 +123,9 @@ test('a repair that does not help is repeated less and less often, and an older 
   expect(events).toEqual(['alarm olderBackupDamaged']);
 });
 
-test('an object that is missing only while a prune runs raises no alarm', async () => {
+test('objects that are missing only while a prune runs raise no alarm', async () => {
   const { events, runFor } = createChecker(new MemoryRepository());
-  const answers = [[LOST]];
+  const answers = [[LOST], [{ ...LOST, key: 'another' }]];
   await runFor(60_000, async () => ({ newest: answers.pop() ?? [] }));
   expect(events).toEqual([]);
 });

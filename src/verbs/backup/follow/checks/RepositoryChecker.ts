@@ -121,19 +121,26 @@ export class RepositoryChecker {
     const listDamaged = (): string => this.#damage.problems.map(({ key }) => key).join();
     this.#deps.counted.requests = 0;
     await this.#damage.load(cluster);
-    let found = await inspector.inspect();
+    const first = await inspector.inspect();
     const budget = (bytesPerHour * this.#everyMs) / HOUR_MS;
     this.#everyMs = everyMs ?? Math.max(EVERY_MS, this.#deps.counted.requests * MS_PER_REQUEST);
-    // A concurrent prune or compaction looks like damage for a moment, so a second inspection must confirm it.
-    if ([...found.newest, ...found.older].some(({ key }) => !this.#unusable.has(key)))
-      found = await inspector.inspect();
-    this.#report(found);
+    const listed = await this.#confirm(inspector, first);
+    this.#report(listed);
     const damaged = listDamaged();
-    await this.#reader.read(found.keys, budget, signal);
-    if (listDamaged() === damaged) return found;
-    found = await inspector.inspect();
-    this.#report(found);
-    return found;
+    await this.#reader.read(listed.keys, budget, signal);
+    if (listDamaged() === damaged) return listed;
+    const read = await this.#confirm(inspector, await inspector.inspect());
+    this.#report(read);
+    return read;
+  }
+
+  /** A concurrent prune or compaction looks like damage for a moment, so two inspections must agree on a new problem. */
+  async #confirm(inspector: Inspector, first: Inspection): Promise<Inspection> {
+    const suspected = new Set([...first.newest, ...first.older].map(({ key }) => key));
+    if ([...suspected].every((key) => this.#unusable.has(key))) return first;
+    const second = await inspector.inspect();
+    const isConfirmed = ({ key }: ObjectProblem): boolean => suspected.has(key) || this.#unusable.has(key);
+    return { ...second, newest: second.newest.filter(isConfirmed), older: second.older.filter(isConfirmed) };
   }
 
   #report(found: Inspection): void {
