@@ -19,7 +19,7 @@ import {
   type RestorableRange,
 } from './restorable.ts';
 
-/** What the listings of a Restate cluster's bases and records show. */
+/** The state of a Restate cluster's bases and records, according to their listings. */
 export interface CheckedArchive {
   /** Oldest first. */
   readonly histories: readonly History[];

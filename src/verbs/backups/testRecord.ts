@@ -7,7 +7,7 @@ import { theOnlyCluster } from '../../engines/restate/backup.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 
-/** What every kind of test restore reports, after it has printed its own result. */
+/** The outcome that every kind of test restore returns, after it has printed its own result. */
 export interface TestOutcome {
   readonly exit: ExitCode;
   /** The reasons why the backup cannot be relied on. A backup that is merely behind has none. */
