@@ -19,7 +19,7 @@ const savedConfigSchema = z.strictObject({
 
 const TIME_DIGITS = 16;
 
-function configPrefix(fingerprint: bigint): string {
+export function configPrefix(fingerprint: bigint): string {
   return `restate/${fingerprint}/config/`;
 }
 

@@ -86,6 +86,7 @@ describeWith('s3', 'a follower that checks its backups', () => {
     };
     await pay();
     expect(await playRound(running, expireAll, mustRestore)).toBe(true);
+    expect(await spoiler.list(/\/config\//)).toHaveLength(1);
     for (let round = 1; round <= rounds; round += 1) {
       await pay();
       await playRound(running, () => spoiler.strike(KINDS), mustRestore);

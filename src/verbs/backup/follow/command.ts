@@ -7,10 +7,10 @@ import { backupDeps, setBackupDeps } from '../../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../../engines/connection.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { ownRepository, readRequirements } from '../../../engines/native/ownRepository.ts';
+import { BackupsWithConfig } from '../../../engines/restate/savedConfig.ts';
 import { openPoints, ownClusterKey } from '../../../engines/restorePoints.ts';
 import { FollowerRetention } from '../../../engines/retention.ts';
 import type { Repository, RepositoryGuarantees } from '../../../repository/Repository.ts';
-import { SetBackups } from '../../../repository/registerSets.ts';
 import { silentReporter } from '../../../system/ports.ts';
 import { openWebhook } from '../../assess/webhook.ts';
 import { createPoint } from '../../restore-point/create.ts';
@@ -128,8 +128,12 @@ async function beginRestate(
   const counted = new CountedRepository(repository);
   const { damage } = counted;
   const { clock, partitionSnapshots } = connection;
+  const config = connection.config.text;
   // Damaged sets and chunks are hidden from the writers, so that a new backup does not rely on them.
-  const backups = new SetBackups({ repository: damage.intact, clock, writtenBy: `vlog-dr ${version}` });
+  const backups = new BackupsWithConfig(
+    { repository: damage.intact, clock, writtenBy: `vlog-dr ${version}` },
+    config,
+  );
   // An explicit --check-every applies to every register.
   const hasInterval = options.text('checkEvery') !== undefined;
   const cachedVersions = (): string | undefined => (hasInterval ? undefined : data?.records.cachedVersions);
@@ -144,7 +148,7 @@ async function beginRestate(
     repositoryId: null,
     counted,
     inspect: (keeper) =>
-      new RestateInspector({ ...deps, clock, partitionSnapshots, damage, registers, data, keeper }),
+      new RestateInspector({ ...deps, clock, partitionSnapshots, config, damage, registers, data, keeper }),
   };
 }
 

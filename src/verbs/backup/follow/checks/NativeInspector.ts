@@ -29,6 +29,7 @@ import { describeRef, refsByLog } from '../../../../repository/snapshots/read.ts
 import { RestorePoints } from '../../../../repository/snapshots/restorePoints.ts';
 import type { Snapshots } from '../../../../repository/snapshots/Snapshots.ts';
 import type { PointKeeper } from '../points.ts';
+import { ConfigWatch } from './ConfigWatch.ts';
 import type { Inspection, Inspector } from './inspection.ts';
 import { PointList } from './PointList.ts';
 
@@ -52,10 +53,15 @@ export class NativeInspector implements Inspector {
   readonly #data: DataCheck;
   /** Restore points share most of their manifests, so they also share these values in memory. */
   readonly #promised = new Map<string, Promised>();
-  #configSavedAt = 0;
+  readonly #config: ConfigWatch;
 
   constructor(deps: NativeInspectorDeps) {
     this.#deps = deps;
+    this.#config = new ConfigWatch({
+      prefix: configPrefix(deps.cluster.clusterId),
+      load: () => loadConfig({ repository: deps.damage.intact, clusterId: deps.cluster.clusterId }),
+      save: () => deps.snapshots.saveConfig(deps.config),
+    });
     this.#data = new DataCheck(deps.damage.intact, deps.cluster.clusterId);
     this.#points = new PointList(new RestorePoints(deps.damage.intact), (point) =>
       point.engine === 'native'
@@ -72,7 +78,7 @@ export class NativeInspector implements Inspector {
     const held = this.#deps.listHeld();
     const chains = held.map(({ chain }) => chain);
     const snapshots = await this.#checkSnapshots(held);
-    const basics = await this.#checkIdentityAndConfig();
+    const [identity, config] = [await this.#checkIdentity(), await this.#config.check()];
     const points = await this.#points.list(this.cluster(), this.#deps.keeper?.newest);
     await this.#data.list();
     const whole = chains.flatMap((chain) => this.#data.listWholeSegments(chain));
@@ -85,14 +91,21 @@ export class NativeInspector implements Inspector {
     if (points.keys.length === 0) for (const one of whole) ofNewest.add(nameOf(one));
     const newest = broken.filter((one) => ofNewest.has(nameOf(one)));
     return {
-      newest: [...basics, ...snapshots.problems, ...points.newest.problems, ...listProblems(newest)],
+      newest: [
+        ...identity,
+        ...config,
+        ...snapshots.problems,
+        ...points.newest.problems,
+        ...listProblems(newest),
+      ],
       older: [...points.older.problems, ...listProblems(broken)],
       keys: [...snapshots.keys, ...points.keys, ...this.#data.keys],
       repair: async () => {
         await this.#repairSnapshots(snapshots.broken);
         await this.#repairEntries(chains, broken);
         if (points.newest.problems.length > 0 || (await this.#isBroken(newest))) this.#deps.keeper?.request();
-        if (basics.length > 0) await this.#repairIdentityAndConfig(chains);
+        if (config.length > 0) await this.#config.repair();
+        if (identity.length > 0) await this.#replaceIdentity(chains);
       },
     };
   }
@@ -130,21 +143,12 @@ export class NativeInspector implements Inspector {
     };
   }
 
-  async #checkIdentityAndConfig(): Promise<ObjectProblem[]> {
-    const repository = this.#deps.damage.intact;
-    const clusterId = this.cluster();
-    const problems: ObjectProblem[] = [];
-    const identity = await readObject(repository, REPOSITORY_KEY, (bytes) =>
+  async #checkIdentity(): Promise<ObjectProblem[]> {
+    const found = await readObject(this.#deps.damage.intact, REPOSITORY_KEY, (bytes) =>
       decodeSigned(repositoryIdentitySchema, bytes),
     );
-    if (identity === undefined) problems.push(toMissing(REPOSITORY_KEY, 'It identifies the repository.'));
-    else if (!identity.ok)
-      problems.push({ key: REPOSITORY_KEY, state: 'damaged', problem: identity.problem });
-    const savedAt = (await loadConfig({ repository, clusterId }))?.savedAt ?? -1;
-    if (savedAt < this.#configSavedAt)
-      problems.push(toMissing(configPrefix(clusterId), 'It held the newest saved configuration.'));
-    this.#configSavedAt = Math.max(this.#configSavedAt, savedAt);
-    return problems;
+    if (found === undefined) return [toMissing(REPOSITORY_KEY, 'It identifies the repository.')];
+    return found.ok ? [] : [{ key: REPOSITORY_KEY, state: 'damaged', problem: found.problem }];
   }
 
   async #repairSnapshots(broken: readonly SnapshotDocument[]): Promise<void> {
@@ -177,11 +181,8 @@ export class NativeInspector implements Inspector {
    * The old identity is never written again. A repository that lost it may have lost snapshots and fences too, so a
    * recovery must not take it for the complete repository that a log requires.
    */
-  async #repairIdentityAndConfig(chains: readonly Chain[]): Promise<void> {
-    const { snapshots, config } = this.#deps;
-    await snapshots.saveConfig(config);
-    this.#configSavedAt = 0;
-    await ownRepository(snapshots, chains.flatMap(toRequirement));
+  async #replaceIdentity(chains: readonly Chain[]): Promise<void> {
+    await ownRepository(this.#deps.snapshots, chains.flatMap(toRequirement));
   }
 }
 

@@ -2,6 +2,11 @@ import { momentText } from '../../../../cli/text.ts';
 import { findExtent, type History } from '../../../../core/restate/history.ts';
 import type { ArchiverDeps } from '../../../../engines/restate/archive/Archiver.ts';
 import { repairArchive } from '../../../../engines/restate/repairArchive.ts';
+import {
+  configPrefix,
+  loadRestateConfig,
+  saveRestateConfig,
+} from '../../../../engines/restate/savedConfig.ts';
 import type { KnownDamage, ObjectProblem } from '../../../../repository/checks/KnownDamage.ts';
 import { listed, type Repository } from '../../../../repository/Repository.ts';
 import { idOf } from '../../../../repository/registerSets.ts';
@@ -14,11 +19,14 @@ import type { BaseKeeper } from '../bases.ts';
 import type { PointKeeper } from '../points.ts';
 import type { RecordFollower } from '../records.ts';
 import type { SetFollower } from '../restate.ts';
+import { ConfigWatch } from './ConfigWatch.ts';
 import type { Inspection, Inspector } from './inspection.ts';
 import { PointList } from './PointList.ts';
 
 interface RestateInspectorDeps extends Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> {
   readonly damage: KnownDamage;
+  /** The text of the configuration, which the follower saves with its first backup. */
+  readonly config: string | undefined;
   readonly partitionSnapshots: Repository | undefined;
   readonly registers: Pick<SetFollower, 'saved' | 'saveAgain'>;
   /** Absent without `--data`. */
@@ -63,6 +71,7 @@ class ClusterInspector {
   readonly #bases: Bases;
   readonly #check: ArchiveCheck;
   readonly #points: PointList<BaseName>;
+  readonly #config: ConfigWatch | undefined;
   /** For each history, the base at which its restorable moments began. */
   readonly #firstBases = new Map<number, BaseRef>();
   /** The register sets that earlier checks listed, and that no prune may delete yet. */
@@ -75,6 +84,13 @@ class ClusterInspector {
     this.#archive = new RecordArchive(intact, fingerprint);
     this.#bases = new Bases(intact, fingerprint);
     this.#check = new ArchiveCheck(deps.damage, fingerprint, { checksEveryBase: true });
+    const text = deps.config;
+    if (text !== undefined)
+      this.#config = new ConfigWatch({
+        prefix: configPrefix(fingerprint),
+        load: () => loadRestateConfig(intact, fingerprint),
+        save: () => saveRestateConfig(intact, { fingerprint, text, now: deps.clock.now() }),
+      });
     this.#points = new PointList(new RestorePoints(intact), (point) =>
       point.engine === 'restate' && point.base ? [point.base] : [],
     );
@@ -92,6 +108,7 @@ class ClusterInspector {
     const checked = await this.#check.run();
     const sets = await listed(damage.intact, `restate/${this.fingerprint}/sets/`, (key) => key);
     const ofSet = this.#checkSet(written.set, sets);
+    const ofConfig = (written.set !== undefined && (await this.#config?.check())) || [];
     const ofBatches = written.history ? this.#checkProgress(written.history, checked) : [];
     const ofStart = written.history ? this.#checkStart(written.history) : [];
     const ofBase = this.#checkNewestBase(written.base, checked);
@@ -103,7 +120,13 @@ class ClusterInspector {
     // A point that an operator once created is superseded by the record archive.
     const isPointNewest = keeper !== undefined || data === undefined;
     return {
-      newest: [...ofSet, ...ofBatches, ...(ofBase?.problems ?? []), ...(isPointNewest ? ofPoint : [])],
+      newest: [
+        ...ofSet,
+        ...ofConfig,
+        ...ofBatches,
+        ...(ofBase?.problems ?? []),
+        ...(isPointNewest ? ofPoint : []),
+      ],
       older: [
         ...checked.problems,
         ...ofStart,
@@ -119,6 +142,7 @@ class ClusterInspector {
         const isState = ({ key }: ObjectProblem): boolean => this.#isBatchOrCheckpoint(key, written.history);
         if ([...ofBatches, ...checked.problems].some(isState)) data?.records.requestCompaction();
         if (written.history && ofStart.length > 0) await this.#rewriteStart(written.history);
+        if (ofConfig.length > 0) await this.#config?.repair();
         let solved = new Set<string>();
         try {
           solved = await repairArchive({ ...this.#deps, signal }, this.#archive, checked);
