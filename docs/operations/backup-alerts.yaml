@@ -25,6 +25,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: The repository is not accepting snapshots. Logs whose snapshots use `mode required` cannot be reconfigured.
+      - alert: VlogDrLocksNotExtended
+        expr: vlog_dr_alarms{kind="lockFailing"} > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: The follower cannot extend the Object Lock of older objects that new backups need, so those backups are protected for less than the configured period.
       - alert: VlogDrNoRestorePoint
         expr: vlog_dr_alarms{kind="restorePointFailing"} > 0
         for: 15m

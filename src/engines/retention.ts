@@ -15,6 +15,7 @@ import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
 import { Semaphore } from '../system/concurrency.ts';
 import type { Clock, Reporter } from '../system/ports.ts';
 import { describeArchive } from './restate/archive/summary.ts';
+import { publishOrigins } from './restate/revive/unlisted.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -36,6 +37,8 @@ interface RetentionDeps {
   readonly repository: Repository;
   /** Present for a Restate cluster. */
   readonly backups?: SetBackups | undefined;
+  /** Restate's snapshot destination, where a restore with read-only keys leaves the origin of its cluster. */
+  readonly partitionSnapshots?: Repository | undefined;
   readonly clock: Pick<Clock, 'now'>;
   readonly reporter: Pick<Reporter, 'note' | 'warn'>;
   /** The days of `repository.retention`. */
@@ -64,7 +67,10 @@ export class FollowerRetention {
   /** Reads the stored retention. The first call for a cluster also stores this follower's options. */
   read(cluster: string): Promise<Limits> {
     return this.#turns.take(async () => {
-      const { backups } = this.#deps;
+      const { repository, backups, partitionSnapshots } = this.#deps;
+      // Without its origin, a restored cluster would store the default instead of inheriting its retention.
+      if (partitionSnapshots !== undefined && !this.#known.has(cluster))
+        await publishOrigins(partitionSnapshots, repository);
       const branches = backups && (await listRetainedBranches(backups, BigInt(cluster)));
       const clusters = branches?.map(({ fingerprint }) => String(fingerprint)) ?? [cluster];
       const { keepPoints = Infinity, keepPointsForMs = Infinity } = await this.#settle(cluster, clusters);

@@ -1,8 +1,9 @@
 import { largest } from '../../core/compare.ts';
 import { findExtent, type History } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { KnownDamage } from '../checks/KnownDamage.ts';
 import { filterUnlocked, listed } from '../Repository.ts';
-import { type BaseRef, Bases } from '../restateBases/Bases.ts';
+import { type BaseItem, type BaseRef, Bases, listChunks } from '../restateBases/Bases.ts';
 import { RestorePoints } from '../snapshots/restorePoints.ts';
 import { findExpiredSets, type SetRetention } from './expiredSets.ts';
 import { encodeFloor, type Floor } from './format.ts';
@@ -66,7 +67,8 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
   }
   const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
   const keepFrom = Math.min(policy.keepFrom, locks.lockedFrom);
-  const retention = decideRetention({ histories, bases, points, keepFrom, now, isSuperseded });
+  const broken = await findBrokenBases(archive, bases);
+  const retention = decideRetention({ histories, bases, broken, points, keepFrom, now, isSuperseded });
   const plans: HistoryPrune[] = [];
   for (const history of histories)
     plans.push(
@@ -89,6 +91,18 @@ export async function planArchivePrune(archive: RecordArchive, policy: PrunePoli
       chunksSkipped: `${unreadable.ref.key} is damaged and may list any snapshot chunk, so no chunk is deleted.`,
     }),
   };
+}
+
+async function findBrokenBases(
+  { repository, fingerprint }: RecordArchive,
+  items: readonly BaseItem[],
+): Promise<Set<string>> {
+  const { intact } = await KnownDamage.read(repository, fingerprint);
+  const usable = await new Bases(intact, fingerprint).storedChunks();
+  const broken = items.filter(
+    (item) => 'base' in item && !listChunks(item.base).every((one) => usable.has(one)),
+  );
+  return new Set(broken.map(({ ref }) => ref.id));
 }
 
 /** A history is deleted as a whole, so it stays while its start, or its newest object of any kind, is locked. */

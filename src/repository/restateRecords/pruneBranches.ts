@@ -1,10 +1,11 @@
+import { KnownDamage } from '../checks/KnownDamage.ts';
 import type { SetBackups } from '../registerSets.ts';
 import { type BaseRef, Bases } from '../restateBases/Bases.ts';
 import { type Branch, listAncestry } from '../restateBases/branches.ts';
 import { findRetentionClock } from '../retentionPolicy.ts';
+import { ArchiveCheck } from './check.ts';
 import { type ArchivePrune, applyArchivePrune, planArchivePrune } from './prune.ts';
 import { RecordArchive } from './RecordArchive.ts';
-import { verifyArchive } from './verify.ts';
 
 /** A moment is kept if either `keepMs` or `keepBases` keeps it. Counts and ages apply to all branches together. */
 export interface BranchesPolicy {
@@ -129,8 +130,10 @@ export async function planBranchesPrune(
 
 /** An earlier branch may expire completely only if a later one can be restored with the objects that exist now. */
 async function isAnyRestorable(later: readonly BranchPrune[]): Promise<boolean> {
-  for (const { archive } of later)
-    if ((await verifyArchive(archive, false)).restorable.length > 0) return true;
+  for (const { archive } of later) {
+    const damage = await KnownDamage.read(archive.repository, archive.fingerprint);
+    if ((await new ArchiveCheck(damage, archive.fingerprint).run()).restorable.length > 0) return true;
+  }
   return false;
 }
 

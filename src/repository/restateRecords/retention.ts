@@ -11,6 +11,8 @@ export interface RetentionInput {
   readonly bases: readonly BaseItem[];
   /** The ids of the restore points. A point's base has the id of the point. */
   readonly points: ReadonlySet<string>;
+  /** The ids of the bases that list a missing or damaged chunk. They do not replace an older base. */
+  readonly broken?: ReadonlySet<string>;
   /** Every restorable moment from this time on stays restorable. */
   readonly keepFrom: number;
   readonly now: number;
@@ -40,7 +42,10 @@ export function decideRetention(input: RetentionInput): Retention {
   const continued = new Map(
     histories.map((history) => [history, intact.filter((base) => continuesBase(history, base))]),
   );
-  const newestRestorable = histories.findLast((history) => continued.get(history)?.length);
+  const isUsable = ({ id }: Pick<Base, 'id'>): boolean => input.broken?.has(id) !== true;
+  const newestRestorable =
+    histories.findLast((history) => continued.get(history)?.some(isUsable)) ??
+    histories.findLast((history) => continued.get(history)?.length);
   const needed = new Set(points);
   const floors = new Map<number, Floor>();
   const expiredHistories: History[] = [];
@@ -52,13 +57,10 @@ export function decideRetention(input: RetentionInput): Retention {
       expiredHistories.push(history);
       continue;
     }
-    // The moment `keepFrom` itself is restored from the last base before it.
-    const retained = own.slice(
-      Math.max(
-        0,
-        own.findLastIndex(({ at }) => at <= keepFrom),
-      ),
-    );
+    // The moment `keepFrom` itself is restored from the last usable base before it.
+    const earlier = own.filter(({ at }) => at <= keepFrom);
+    const first = earlier.findLast(isUsable) ?? earlier.at(-1);
+    const retained = own.slice(first === undefined ? 0 : own.indexOf(first));
     for (const { id } of retained) needed.add(id);
     if (retained[0] === undefined) continue;
     floors.set(history.number, findFloor(retained));

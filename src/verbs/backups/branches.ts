@@ -1,17 +1,35 @@
 import { momentText } from '../../cli/text.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import { setBackupDeps } from '../../engines/backups.ts';
+import type { RestateConnection } from '../../engines/connection.ts';
 import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup.ts';
 import type { BranchReport } from '../../engines/restate/branchReport.ts';
+import { withUnlistedOrigins } from '../../engines/restate/revive/unlisted.ts';
 import { findOnlyTip, listFamily } from '../../repository/restateBases/branches.ts';
 import type { ArchiveProblem } from '../../repository/restateRecords/format.ts';
 import { listRetainedBranches } from '../../repository/restateRecords/pruneBranches.ts';
 import { unlessSigned } from '../../repository/signed/keyless.ts';
 import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
+import { withMethods } from '../../system/ports.ts';
 
 export interface FoundBranch {
   readonly fingerprint: bigint;
   readonly report: BranchReport;
   /** The damage to the branch's origin. */
   readonly problems: readonly ArchiveProblem[];
+}
+
+/**
+ * For commands that only read. A restore with read-only keys leaves its origin in the snapshot destination until the next
+ * backup. That destination may be lost, so a failure to read it is ignored.
+ */
+export function openBranches(connection: RestateConnection): SetBackupDeps {
+  const deps = setBackupDeps(connection);
+  const { partitionSnapshots: destination } = connection;
+  if (destination === undefined) return deps;
+  const optional = withMethods(destination, { get: (key) => ignorePortError(() => destination.get(key)) });
+  const repository = withUnlistedOrigins(deps.backups.repository, optional);
+  return { ...deps, backups: withMethods(deps.backups, { repository }) };
 }
 
 /** The branch that the configuration names. If it names none, the repository must hold the history of one cluster. */

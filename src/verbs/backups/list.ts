@@ -7,14 +7,7 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { describeGeneration, sameGeneration } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import {
-  type BackupDeps,
-  backupDeps,
-  findSnapshot,
-  formatId,
-  mapLogs,
-  setBackupDeps,
-} from '../../engines/backups.ts';
+import { type BackupDeps, backupDeps, findSnapshot, formatId, mapLogs } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { versionsText } from '../../plans/text.ts';
 import type { Found } from '../../repository/snapshots/read.ts';
@@ -25,7 +18,7 @@ import type {
   BackupsShowResult,
   ChainChange,
 } from '../backup/results.ts';
-import { branchesText, findBranches, findCurrentBranch } from './branches.ts';
+import { branchesText, findBranches, findCurrentBranch, openBranches } from './branches.ts';
 import { archiveText } from './restate.ts';
 import { readStoredRetention, retentionText } from './retention.ts';
 import { findSources, sourcesText } from './sources.ts';
@@ -63,7 +56,7 @@ export const backupsListCommand: Command<Cli & Clusters> = async (app, _, option
 };
 
 async function listRestate(app: Cli, connection: RestateConnection): Promise<ExitCode> {
-  const deps = setBackupDeps(connection);
+  const deps = openBranches(connection);
   const current = await findCurrentBranch(deps);
   const list = (fingerprint: bigint) =>
     listSets({ ...deps, expected: { ...deps.expected, fingerprint } }, app.clock.now());

@@ -3,7 +3,6 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { momentText } from '../../cli/text.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { BackupsVerifyResult } from '../../engines/native/verifyBackups.ts';
 import { type ArchiveReport, describeGaps, toProblemReport } from '../../engines/restate/archive/summary.ts';
@@ -15,7 +14,7 @@ import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts'
 import { verifyArchive } from '../../repository/restateRecords/verify.ts';
 import { readRetention } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { branchesText, type FoundBranch, findBranches, findCurrentBranch } from './branches.ts';
+import { branchesText, type FoundBranch, findBranches, findCurrentBranch, openBranches } from './branches.ts';
 
 const SETS_AT_A_TIME = 16;
 
@@ -57,7 +56,7 @@ export async function verifyRestate(
 ): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('On Restate, all logs are verified together. Omit --log.');
-  const deps = setBackupDeps(connection);
+  const deps = openBranches(connection);
   const { backups } = deps;
   const branches: VerifiedBranch[] = [];
   for (const branch of await findBranches(deps, await findCurrentBranch(deps)))

@@ -51,7 +51,7 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
       const { ObjectLockRetainUntilDate: until } = await client.send(new HeadObjectCommand({ Bucket, Key }));
       return until === undefined ? 0 : (until.getTime() - Date.now()) / DAY;
     };
-    /** Copies the objects that nobody can have deleted in 29 days. */
+    /** Copies the objects that are still locked in 29 days. */
     const copySurvivors = async (target: Repository = new MemoryRepository()) => {
       const plain = await open();
       for (const key of await collect(plain.list('')))

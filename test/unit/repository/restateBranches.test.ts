@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { sha256 } from '../../../src/core/canonical.ts';
 import { originKey } from '../../../src/repository/restateBases/origins.ts';
 import {
   applyBranchesPrune,
@@ -109,4 +110,11 @@ test('a base from a clock that was ahead does not expire the others if the store
   await setup.addBase(LATER);
   await prune(setup, 30, { now: LATER });
   expect(await setup.restorable()).toEqual([[45, 101]]);
+});
+
+test('a base whose snapshot is missing does not replace the intact base before it', async () => {
+  const setup = await SampleArchive.filled();
+  await setup.repository.delete(setup.bases.chunkKey(sha256('snapshot at 75')));
+  await prune(setup, 0);
+  expect(await setup.baseTimes()).toEqual([45, 75]);
 });

@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest';
+import { writeUnlisted } from '../../../src/engines/restate/revive/unlisted.ts';
 import { type FollowerPolicy, FollowerRetention } from '../../../src/engines/retention.ts';
 import {
   listRetentionKeys,
   readRetention,
   updateRetention,
 } from '../../../src/repository/retentionPolicy.ts';
+import { silentReporter } from '../../../src/system/ports.ts';
+import { MemoryRepository } from '../../support/memory/repository.ts';
 import { SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { addBranch } from '../../support/restate/sampleBranches.ts';
 
@@ -76,6 +79,22 @@ test('a restored cluster inherits the retention, and changes only its own', asyn
   });
   await startFollower(second, { keepPointsForMs: DAY }).read();
   expect(await startFollower(first, {}).read()).toMatchObject({ keepMs: 30 * DAY });
+});
+
+test('a cluster that was restored with read-only keys inherits the retention before its first base', async () => {
+  const first = await SampleArchive.filled();
+  await startFollower(first, { keepPointsForMs: 30 * DAY }).read();
+  const partitionSnapshots = new MemoryRepository();
+  await writeUnlisted(partitionSnapshots, 8n, []);
+  await addBranch(
+    partitionSnapshots,
+    { fingerprint: 8n, replaces: 7n, restoredAt: 120 },
+    { isBackedUp: false },
+  );
+  const { repository } = first;
+  const deps = { repository, backups: first.sets(), partitionSnapshots, clock: { now: () => 200 } };
+  const retention = new FollowerRetention({ ...deps, reporter: silentReporter }, {});
+  expect(await retention.read('8')).toMatchObject({ keepMs: 30 * DAY });
 });
 
 test('a damaged retention keeps everything, and a running follower stores it again', async () => {

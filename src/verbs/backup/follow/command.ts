@@ -191,7 +191,10 @@ function openRetention(
   return new FollowerRetention(
     {
       repository: openPoints(connection).repository,
-      backups: connection.engine === 'restate' ? connection.backups : undefined,
+      ...(connection.engine === 'restate' && {
+        backups: connection.backups,
+        partitionSnapshots: connection.partitionSnapshots,
+      }),
       clock,
       reporter,
       lockedDays: connection.config.repository?.retention?.days,
