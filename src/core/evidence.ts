@@ -3,7 +3,7 @@ import type { Chain } from './chain.ts';
 import type { Frozen } from './codec/common.ts';
 import type { Location } from './durability.ts';
 import type { Generation } from './generation.ts';
-import type { ClusterId, LogId, Position, ServerId, StoreId } from './ids.ts';
+import type { ClusterId, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
 import type { RegisterLimit } from './registerSize.ts';
 
@@ -97,6 +97,16 @@ export interface RepositoryEvidence {
   readonly isSigned?: true;
 }
 
+/** The entries of one loglet in the repository, judging by the names of its objects. */
+export interface BackedUpLoglet {
+  readonly logId: LogId;
+  readonly logletId: LogletId;
+  /** The position after the last entry. Every position below it was committed. */
+  readonly to: Position;
+  /** Whether a manifest declares the segment complete. */
+  readonly hasManifest: boolean;
+}
+
 /** Everything that is known about a cluster at one moment. It is plain data, and planning is a function of it. */
 export interface Observation {
   readonly clusterId: ClusterId;
@@ -104,6 +114,8 @@ export interface Observation {
   readonly chains: readonly ChainEvidence[];
   readonly rejected: readonly RejectedEvidence[];
   readonly repository?: RepositoryEvidence;
+  /** Listed before the servers were asked, so a loglet that ends below its backup has lost entries. */
+  readonly backedUp?: readonly BackedUpLoglet[];
   /**
    * The highest generation number that a recovery has taken in the repository. No other recovery may use it, regardless
    * of what else is readable there.

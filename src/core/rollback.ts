@@ -1,5 +1,13 @@
-import type { Position } from './ids.ts';
+import type { Span } from './archive.ts';
+import type { LogId, LogletId, Position } from './ids.ts';
 import { foreseenAtSeal, inferTail, type LogletShape, type TailAnswer } from './tail.ts';
+
+/** Committed entries of a segment that only the repository holds, because the log has assigned their positions again. */
+export interface DisplacedEntries extends Span {
+  readonly logId: LogId;
+  readonly logletId: LogletId;
+  readonly index: number;
+}
 
 /**
  * Returns the tail of a loglet if it has gone backwards, and otherwise `undefined` (protocol §4). Every position below

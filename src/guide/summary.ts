@@ -43,6 +43,18 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   ],
   REGISTER_UNREADABLE: ['The chain of a log is damaged.', 'Do not restart clients.'],
   METASTORE_UNREACHABLE: ['The MetaStore does not answer.', 'Do not restart clients.'],
+  TAIL_WENT_BACK: [
+    'The servers of a log have lost committed entries.',
+    'Do not append to the log, and do not reconfigure it.',
+  ],
+  BACKUP_DIFFERS: [
+    'The repository and the servers hold different entries at the same positions.',
+    'Do not trim the log, and do not delete its backup.',
+  ],
+  POSITIONS_REUSED: [
+    'The repository holds committed entries that a log lacks.',
+    'Do not trim the log, and do not delete its backup.',
+  ],
   SEGMENT_LOST: ['Some positions of a log are no longer on any server.', 'Do not trim past the gap.'],
   LOGLET_UNSEALABLE: [
     'A log is waiting for unreachable servers, because only they know where it ends.',

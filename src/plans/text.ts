@@ -210,7 +210,9 @@ export function pointTitle({ id, name }: { readonly id: string; readonly name?: 
 /** `segment 3: 90 to 95 acknowledged on s4, s5 (LOGLET, made 2026-12-17T08:39:45Z)` */
 export function holdingText(one: Holding): string {
   const made = one.createdAt === undefined ? '' : `, created ${momentText(one.createdAt)}`;
-  return `segment ${one.index}: ${positionsText(one)} on ${names(one.servers)} (${one.logletId}${made})`;
+  const isBackup = one.servers.length === 0 && one.from < one.to;
+  const where = isBackup ? 'in the repository' : `on ${names(one.servers)}`;
+  return `segment ${one.index}: ${positionsText(one)} ${where} (${one.logletId}${made})`;
 }
 
 /** The sentence that names the servers whose return would make a loglet sealable, with a leading space. */

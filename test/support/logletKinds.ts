@@ -40,8 +40,8 @@ export async function logEndingIn(layout: Layout) {
       if (layout === 'zookeeper') return zookeeper.takeCopy();
       const copies = last.nodeset.map(({ serverId }) => {
         const server = cluster.server(serverId);
-        const { loglets, entries, trims } = server.disk;
-        return { server, copy: structuredClone({ loglets, entries, trims }) };
+        const { loglets, descriptors, entries, trims } = server.disk;
+        return { server, copy: structuredClone({ loglets, descriptors, entries, trims }) };
       });
       return () => {
         for (const { server, copy } of copies) {

@@ -10,6 +10,7 @@ import { newestSnapshot } from '../reconstruct/end.ts';
 import { chainsOf, once, registerOf } from '../reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../reconstruct/segments.ts';
+import type { DisplacedEntries } from '../rollback.ts';
 import { type LastLoglet, lastLoglet } from './lastLoglet.ts';
 
 /** One raw observation of a cluster. */
@@ -24,6 +25,8 @@ export interface ClusterObservation {
   readonly nodesetSize?: number;
   /** The members of the ensemble for ZooKeeper loglets, if one is configured. */
   readonly ensembleMembers?: readonly EnsembleMember[];
+  /** Backed-up entries at positions where the servers hold other entries of the same loglet. */
+  readonly differences?: readonly DisplacedEntries[];
 }
 
 export interface MetaStoreStatus extends MetaStoreHealth {

@@ -103,6 +103,22 @@ const CODES = {
     playbook: 'metastore-majority-lost',
     next: nextCommand('doctor'),
   },
+  // Listed before all findings that a reconfiguration fixes, because the log would then reuse positions.
+  TAIL_WENT_BACK: {
+    severity: 'critical',
+    many: ({ logs }) =>
+      `The servers of ${logs} have lost committed entries, and may have been restored from older copies. Stop the writers, because their appends would reuse positions.`,
+  },
+  BACKUP_DIFFERS: {
+    severity: 'critical',
+    many: ({ logs }) =>
+      `The repository and the servers hold different entries of ${logs}. \`vlog-dr assess --verbose\` shows how to save those of the repository.`,
+  },
+  POSITIONS_REUSED: {
+    severity: 'critical',
+    many: ({ logs }) =>
+      `The repository holds committed entries that ${logs} lack. \`vlog-dr assess --verbose\` shows how to save them.`,
+  },
   SEGMENT_LOST: {
     severity: 'critical',
     playbook: 'segment-lost',

@@ -4,6 +4,7 @@ import { isSplit } from './checks/etcd.ts';
 import { lastLogletChecks } from './checks/lastLoglet.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
 import { recoveryChecks } from './checks/recovery.ts';
+import { rollbackChecks } from './checks/rollback.ts';
 import { segmentChecks } from './checks/segments.ts';
 import { serverChecks } from './checks/servers.ts';
 import type { ClusterState, LogState } from './clusterState.ts';
@@ -14,6 +15,7 @@ const CHECKS = [
   ...metaStoreChecks,
   ...accessChecks,
   ...recoveryChecks,
+  ...rollbackChecks,
   ...serverChecks,
   ...lastLogletChecks,
   ...segmentChecks,
@@ -65,6 +67,7 @@ const BARRING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'FORK',
   'CONTRADICTION',
   'DESCRIPTORS_DIFFER',
+  'BACKUP_DIFFERS',
 ]);
 
 export function isUsable(log: LogState, findings: readonly Finding[]): boolean {

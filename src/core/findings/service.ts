@@ -69,7 +69,8 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
   const where = isForked
     ? 'The other side of the fork has entries, too.'
     : 'Unreachable servers may hold more entries.';
-  const more = hasUnknownEnd(log) ? ` ${where}` : '';
+  const isRolledBack = findings.some((one) => one.code === 'TAIL_WENT_BACK' && one.logId === logId);
+  const more = isRolledBack ? ' Its later entries are missing.' : hasUnknownEnd(log) ? ` ${where}` : '';
   return `${takes}, ${writable ? 'and' : 'but'} positions ${trimPoint} to ${tail} can be read${except}.${more}`;
 }
 
@@ -138,10 +139,17 @@ export function lossNow({ register, rebuilt }: LogState, known: Position | undef
       : last?.state === 'unsealable'
         ? [{ from: last.tailAcceptingLoss }]
         : [];
+  const { found } = rebuilt.beyondEnd;
+  const rolledBack = found === undefined ? [] : [{ from: found }];
   const forked = rebuilt.branching.forks.flat().map(({ start }) => ({ from: start }));
   return {
     lost: joined(gone.map(({ from, to }) => ({ from, to }))),
-    possiblyLost: joined([...silent.map(({ from, to }) => ({ from, to })), ...beyond, ...forked]),
+    possiblyLost: joined([
+      ...silent.map(({ from, to }) => ({ from, to })),
+      ...beyond,
+      ...rolledBack,
+      ...forked,
+    ]),
     unknownOutcomeResolved: above(known, rebuilt.loss.unknownOutcomeResolved),
   };
 }

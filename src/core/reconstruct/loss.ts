@@ -2,6 +2,7 @@ import { ascending, largest, least } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { Position } from '../ids.ts';
 import { endAfterLoss } from '../tail.ts';
+import type { BeyondEnd } from './backedUp.ts';
 import type { Branching } from './branch.ts';
 import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
@@ -28,6 +29,7 @@ interface LossInput {
   readonly trim: TrimFinding;
   readonly forks: Branching['forks'];
   readonly hiddenSibling?: HiddenSibling | undefined;
+  readonly beyondEnd: BeyondEnd;
 }
 
 /** Classifies the positions from the trim point on. Every acknowledged position is in one of the lists. */
@@ -76,11 +78,12 @@ function isLost(gap: MissingInterval): boolean {
  * Returns the first position from which a loglet outside this chain may hold acknowledged entries. Such a loglet is
  * either unseen or on the other side of a fork.
  */
-function firstDoubt({ end, trim, forks, hiddenSibling }: LossInput): Position | undefined {
+function firstDoubt({ end, trim, forks, hiddenSibling, beyondEnd }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;
   const { last, proof } = end;
   const doubts = forks.flat().map((info) => info.start);
   if (hiddenSibling !== undefined) doubts.push(largest(hiddenSibling.of.start, trim.trimPoint));
+  if (beyondEnd.firstMissing !== undefined) doubts.push(beyondEnd.firstMissing);
   if (last.state === 'unsealable') doubts.push(last.tailAcceptingLoss);
   // The responders can commit but may not know every entry, because the commit quorums of this policy need not
   // intersect.
@@ -127,9 +130,15 @@ function safeParts({ segments, trim: { trimPoint } }: LossInput, doubt: Position
 
 /**
  * Returns the position at which the log continues after an accepted loss. It is never below a reported trim point:
- * trimmed positions were once acknowledged, and new entries appended there would count as trimmed at once.
+ * trimmed positions were once acknowledged, and new entries appended there would count as trimmed at once. Nor is it
+ * below the entries in the repository.
  */
-export function lossFrom({ last }: EndOfChain, claimed: Position): Position | undefined {
+export function lossFrom(
+  { last }: EndOfChain,
+  claimed: Position,
+  { continueAt }: BeyondEnd,
+): Position | undefined {
+  if (continueAt !== undefined) return endAfterLoss(continueAt, claimed);
   if (last.state === 'unsealable') return endAfterLoss(last.tailAcceptingLoss, claimed);
   return last.state === 'sealed' && last.tail < claimed ? claimed : undefined;
 }

@@ -32,6 +32,7 @@ type ProblemKind =
   | 'committed beyond the tail'
   | 'close record against boundary'
   | 'trim beyond the tail'
+  | 'backup beyond the end'
   | 'descriptors differ'
   | 'segments unknown'
   | 'nothing installed'
@@ -241,6 +242,8 @@ function closeAgainst(info: LogletInfo, next: LogletInfo | undefined): LogProble
 function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   if (end?.last.state !== 'sealed' || trim.claimed <= end.last.tail) return [];
   const { tip, last, proof } = end;
+  // An operator has accepted the loss, and the log continues at or above the trim point.
+  if (tip.segment?.loss !== undefined && tip.segment.loss.from >= trim.claimed) return [];
   const isConfirmed = trim.confirmed > last.tail;
   const by = isConfirmed ? '' : `, according to ${trim.claimedBy} alone`;
   const to = isConfirmed ? trim.confirmed : trim.claimed;

@@ -6,6 +6,7 @@ import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { byName } from '../logNames.ts';
 import { replicaGroups, separateStripes } from '../stripes.ts';
+import { type BeyondEnd, backedUpOf, findBeyondEnd } from './backedUp.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
 import { type Branching, chooseBranch, isForkedOnServers } from './branch.ts';
 import { liveCopies, liveMembers, storesByServer } from './candidates.ts';
@@ -40,6 +41,7 @@ export interface Reconstruction {
   readonly trimPoint: Position;
   readonly trim: TrimFinding;
   readonly loss: Loss;
+  readonly beyondEnd: BeyondEnd;
   /** The largest chain version in any of the evidence. */
   readonly versionSeen: number;
   readonly retired: readonly StoreId[];
@@ -87,7 +89,10 @@ export function reconstructLog(
   const { servers } = observation;
   const trim = findTrim(logId, { servers, chains }, { path, retired: new Set(retired) });
   const segments = judgeAll(path, end, trim, { servers, retired });
-  const chain = end && buildChain({ observation, logId, path, end, trim, retired, chains, consent });
+  const backedUp = backedUpOf(observed, logId);
+  const beyondEnd = findBeyondEnd({ backedUp, path, branching, end, trimPoint: trim.trimPoint, chains });
+  const chain =
+    end && buildChain({ observation, logId, path, end, trim, retired, chains, consent, beyondEnd });
   // A visible fork is reported as a fork and is never proven, so there is no need to look for a hidden one.
   const isForked = branching.forks.length + branching.decided.length > 0;
   const search = isForked ? undefined : findHiddenSibling({ ...witnesses, path, repository, retired });
@@ -103,7 +108,7 @@ export function reconstructLog(
     witnesses,
     forked,
     hiddenSibling,
-  });
+  }).concat(beyondEnd.problems);
   return {
     logId,
     verdict: decideVerdict(problems),
@@ -117,7 +122,8 @@ export function reconstructLog(
     rejected: merged.rejected,
     trimPoint: trim.trimPoint,
     trim,
-    loss: computeLoss({ segments, end, trim, forks: branching.forks, hiddenSibling }),
+    loss: computeLoss({ segments, end, trim, forks: branching.forks, hiddenSibling, beyondEnd }),
+    beyondEnd,
     versionSeen: versionSeen(copies, chains),
     retired,
     ...(chain && { chain }),
@@ -204,6 +210,7 @@ interface ChainInput {
   readonly retired: readonly StoreId[];
   readonly chains: readonly ChainEvidence[];
   readonly consent: Consent;
+  readonly beyondEnd: BeyondEnd;
 }
 
 /**
@@ -238,7 +245,7 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
     logId,
     trimPoint,
     retired,
-    segments: [...segments.slice(0, -1), withLoss(last, end, trim)],
+    segments: [...segments.slice(0, -1), withLoss(last, input)],
     ...terms,
     frozen: true,
     ...dismissedIn(chains),
@@ -313,8 +320,8 @@ function sequencerIn(info: LogletInfo): Pick<Segment, 'sequencer'> {
  * Records the accepted loss. The unreachable members of the nodeset could still acknowledge entries by themselves, so
  * the record includes the operator's statement that they are cut off.
  */
-function withLoss(segment: Segment, end: EndOfChain, { claimed, trimPoint }: TrimFinding): Segment {
-  const from = lossFrom(end, claimed);
+function withLoss(segment: Segment, { end, trim: { claimed, trimPoint }, beyondEnd }: ChainInput): Segment {
+  const from = lossFrom(end, claimed, beyondEnd);
   if (from === undefined) {
     // A loss that was accepted earlier still applies, but servers that have returned since may report a trim beyond it.
     const { loss } = segment;

@@ -1,19 +1,20 @@
 import { z } from 'zod';
-import { coverageOf, type DataObject, type Span, without } from '../../core/archive.ts';
-import { type Chain, type Entry, endOfSegment, type Segment } from '../../core/chain.ts';
+import { type Span, without } from '../../core/archive.ts';
+import { type Chain, endOfSegment, type Segment } from '../../core/chain.ts';
 import { positionSchema } from '../../core/codec/common.ts';
 import { largest } from '../../core/compare.ts';
 import { DrError, ignorePortError, messageOf } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { joined } from '../../core/reconstruct/segments.ts';
-import { describeReplies, type Reply } from '../../log/askAll.ts';
+import { describeReplies } from '../../log/askAll.ts';
 import type { LogContext } from '../../log/client/context.ts';
 import { commitBound, endIsFinal, isKnownActive } from '../../log/client/finality.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import type { Loglet } from '../../log/loglets/Loglet.ts';
-import { entryBytes, type SegmentRef } from '../../repository/data/format.ts';
+import type { SegmentRef } from '../../repository/data/format.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { backupSegment, type SegmentDone } from './backupSegment.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
 export interface DataBackupDeps {
@@ -84,8 +85,9 @@ async function backupLog(
     }
     await pool.begin(async () => {
       const work = {
+        cluster,
         archive,
-        logId,
+        chain,
         wanted,
         final,
         uploads,
@@ -121,7 +123,9 @@ async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> 
     if (segment.kind === 'archive') continue;
     const final = await endIsFinal(ctx, chain, segment);
     const to = final && segment.end !== undefined ? segment.end : await determined(ctx, segment);
-    if (from < to) wanted.push({ segment, wanted: { from, to }, final });
+    // The last segment is compared with its backup even if it seems empty, because it may have lost its entries.
+    if (from < to || segment.end === undefined)
+      wanted.push({ segment, wanted: { from, to: largest(from, to) }, final });
   }
   return wanted;
 }
@@ -170,6 +174,7 @@ function toResult(
   const held = ordered.flatMap(({ wanted, gaps }) => without(wanted, gaps));
   const [first] = joined(held);
   const unread = ordered.flatMap((one) => one.unread.map(({ from, replies }) => ({ from, replies })));
+  const conflicts = ordered.flatMap(({ conflict }) => conflict ?? []);
   const message = unread
     .map(({ from, replies }) => `No server returned position ${from}: ${describeReplies(replies)}.`)
     .join(' ');
@@ -178,157 +183,26 @@ function toResult(
     outcome: missing.length > 0 ? 'partly' : 'done',
     from: first?.from ?? chain.trimPoint,
     upTo: first?.to ?? chain.trimPoint,
-    determined: ordered.at(-1)?.wanted.to ?? chain.trimPoint,
+    determined: ordered.findLast(({ wanted }) => wanted.from < wanted.to)?.wanted.to ?? chain.trimPoint,
     segments: chain.segments.length,
     whole: ordered.filter((one) => one.whole).length,
     ...sent,
     missing: missing.map(({ from, to }) => ({ from, to })),
     ...(message !== '' && { problem: { code: 'E_UNREACHABLE', message } }),
+    ...(conflicts.length > 0 && {
+      problem: {
+        code: 'E_CONTRADICTION',
+        message: `${conflicts.join(' ')} The servers may have been restored from an older copy. The earlier backup was not changed; run \`vlog-dr verify\`.`,
+      },
+    }),
   };
-}
-
-interface SegmentWork {
-  readonly archive: LogArchive;
-  readonly logId: LogId;
-  readonly loglet: Loglet;
-  /** The range of the segment that is determined and not trimmed. */
-  readonly wanted: Span;
-  /** True if the segment's end can no longer move, so a manifest may declare the segment complete. */
-  readonly final: boolean;
-  /** The upload pool that all segments share. */
-  readonly uploads: TaskPool;
-  readonly progress: (object: DataObject) => void;
-}
-
-interface SegmentDone {
-  readonly index: number;
-  readonly wanted: Span;
-  readonly gaps: readonly Span[];
-  readonly unread: readonly Unread[];
-  /** True if a manifest declares the segment complete. */
-  readonly whole: boolean;
-}
-
-/**
- * Uploads the parts of a segment that the repository lacks: first the objects, each durable by itself, then the
- * manifest. If the backup is killed at any point, the next run finds the objects by name and resumes without sending
- * them again.
- */
-async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
-  const { archive, logId, wanted, loglet } = work;
-  const { segment } = loglet;
-  const there = mergeable(archive, await archive.objects(logId, segment.logletId), wanted);
-  const added: DataObject[] = [];
-  const unread: Unread[] = [];
-  for (const gap of coverageOf(there, wanted).gaps) {
-    const left = await fill(work, gap, added);
-    if (left !== undefined) unread.push(left);
-  }
-  const { used, gaps } = coverageOf([...there, ...added], wanted);
-  const end = segment.end;
-  const whole = work.final && gaps.length === 0 && end !== undefined;
-  if (whole) {
-    const held = { spans: [wanted], objects: used };
-    await archive.putManifest(logId, { ...segment, end }, held);
-  }
-  return { index: segment.index, wanted, gaps, unread, whole };
-}
-
-/** If a segment ends with this many consecutive small objects, as a follower leaves them, they are rewritten as one. */
-const SMALL_ONES = 32;
-
-/**
- * Returns the existing objects, minus the small ones that should be rewritten. Those stay in the repository until a
- * prune, because a manifest may name them.
- */
-function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Span): readonly DataObject[] {
-  const { used, gaps } = coverageOf(there, wanted);
-  const lastLarge = used.findLastIndex(({ sizeBytes }) => sizeBytes >= archive.objectBytes);
-  const small = used.slice(lastLarge + 1);
-  const first = small[0];
-  if (
-    small.length < SMALL_ONES ||
-    first === undefined ||
-    gaps.some(({ to }) => to > first.from && to < wanted.to)
-  )
-    return there;
-  return there.filter(({ from, to }) => from < first.from || to > (small.at(-1)?.to ?? 0n));
-}
-
-/** Uploads a gap as one or more objects, and resolves when all of them are durable. */
-async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
-  const pending: Promise<void>[] = [];
-  const send = async (entries: readonly Entry[]) => {
-    const { archive, logId, loglet, uploads, progress } = work;
-    await uploads.begin(() => {
-      const sent = archive.putObject(logId, loglet.segment.logletId, entries).then((object) => {
-        added.push(object);
-        progress(object);
-      });
-      // The error is thrown below, where the uploads are awaited. Until then it must not count as an unhandled
-      // rejection.
-      sent.catch(() => {});
-      pending.push(sent);
-      return sent;
-    });
-  };
-  const reading = readSpan(work.loglet, gap);
-  let entries: Entry[] = [];
-  let bytes = 0;
-  for (;;) {
-    const read = await reading.next();
-    if (read.done === true) {
-      if (entries.length > 0) await send(entries);
-      await Promise.all(pending);
-      return read.value;
-    }
-    for (const entry of read.value) {
-      entries.push(entry);
-      bytes += entryBytes(entry);
-      if (bytes < work.archive.objectBytes) continue;
-      await send(entries);
-      entries = [];
-      bytes = 0;
-    }
-  }
-}
-
-/** A span whose first entry no server returns. */
-interface Unread extends Span {
-  readonly replies: readonly Reply<unknown>[];
-}
-
-/**
- * Yields the entries of a span that the caller knows to be determined, in chunks, and prefetches the next chunk. It
- * stops at the first entry that cannot be read, and returns the rest of the span as unread.
- */
-async function* readSpan(
-  loglet: Loglet,
-  { from, to }: Span,
-): AsyncGenerator<readonly Entry[], Unread | undefined> {
-  const ask = (position: bigint) => {
-    const asked = loglet.read({ from: position, to, determined: true });
-    // The error is thrown where the read is awaited. Until then it must not count as an unhandled rejection.
-    asked.catch(() => {});
-    return asked;
-  };
-  let next = from;
-  let asked = next < to ? ask(next) : undefined;
-  while (asked !== undefined) {
-    const found = await asked;
-    if (found.read === 'none') return { from: next, to, replies: found.replies };
-    next += BigInt(found.entries.length);
-    asked = next < to ? ask(next) : undefined;
-    yield found.entries;
-  }
-  return undefined;
 }
 
 /** The result of backing up a log's entries. */
 export const logDataBackupSchema = z.object({
   logId: z.string(),
   /**
-   * `partly` means that no server returns the entries in `missing`. `refused` means that nothing of this log was
+   * `partly` means that no server returns the entries in `missing`, or that they contradict an earlier backup. `refused` means that nothing of this log was
    * written, and `problem` gives the reason.
    */
   outcome: z.enum(['done', 'partly', 'refused']),

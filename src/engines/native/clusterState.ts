@@ -7,24 +7,30 @@ import type { Finding } from '../../core/findings/finding.ts';
 import { runChecks } from '../../core/findings/findings.ts';
 import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
 import type { LogId, LogletId, Position, StoreId } from '../../core/ids.ts';
+import type { LogletState } from '../../core/logletState.ts';
 import { askAll } from '../../log/askAll.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import type { Cluster } from './cluster.ts';
+import { findDifferences } from './compareBackup.ts';
 import { classifyAccessFailure } from './inventories.ts';
 import { withSightings } from './liveness.ts';
 import { observe } from './observe.ts';
 
 /**
  * Observes the whole cluster. A MetaStore that denies access or holds corrupt data does not make this fail; it is
- * reported as a problem of the cluster.
+ * reported as a problem of the cluster. `depth` says how many backed-up entries are compared with the servers.
  */
-export async function observeCluster(cluster: Cluster): Promise<ClusterObservation> {
+export async function observeCluster(
+  cluster: Cluster,
+  depth: 'newest' | 'all' = 'newest',
+): Promise<ClusterObservation> {
   const reading = new TolerantReading(cluster.metaStore);
   const [observation, health, ensembleMembers] = await Promise.all([
     observeSteadily(cluster, reading.metaStore).then((seen) => withSightings(cluster, seen)),
     checkHealth(cluster.metaStore),
     cluster.ensemble?.members(),
   ]);
+  const differences = await findDifferences(cluster, observation, depth);
   const problem = reading.problem ?? health.problem;
   return {
     observation,
@@ -36,6 +42,7 @@ export async function observeCluster(cluster: Cluster): Promise<ClusterObservati
     },
     nodesetSize: cluster.policy.nodesetSize,
     ...(ensembleMembers && { ensembleMembers }),
+    ...(differences.length > 0 && { differences }),
     unreadable: reading.unreadable,
     ...(cluster.snapshots && { repositoryUrl: cluster.snapshots.repository.url }),
   };
@@ -50,7 +57,8 @@ const MAX_OBSERVATIONS = 3;
 async function observeSteadily(cluster: Cluster, metaStore: MetaStore): Promise<Observation> {
   for (let count = 1; ; count += 1) {
     const observation = await observe(cluster, {}, metaStore);
-    if (count === MAX_OBSERVATIONS || !isAheadOfServers(observation)) return observation;
+    const isDoubtful = isAheadOfServers(observation) || isTrimmedBeyondTail(observation);
+    if (count === MAX_OBSERVATIONS || !isDoubtful) return observation;
   }
 }
 
@@ -66,6 +74,21 @@ function isAheadOfServers({ servers, chains }: Observation): boolean {
     const { logletId, nodeset } = lastSegment(chain);
     return source !== 'cache' && nodeset.some(({ storeId }) => held.get(storeId)?.has(logletId) === false);
   });
+}
+
+/** A busy log may be appended to and trimmed between the replies of its servers and the read of its register. */
+function isTrimmedBeyondTail({ servers, registers }: Observation): boolean {
+  const trimmed = new Map<LogletId, Position>();
+  for (const { chain } of registers) {
+    const { logletId, start, loss } = lastSegment(chain);
+    if (chain.trimPoint > start && loss === undefined) trimmed.set(logletId, chain.trimPoint);
+  }
+  const isBehind = ({ descriptor, localTail }: LogletState) =>
+    localTail < (trimmed.get(descriptor.logletId) ?? 0n);
+  return (
+    trimmed.size > 0 &&
+    servers.some(({ answer }) => answer.kind === 'answered' && answer.loglets.some(isBehind))
+  );
 }
 
 async function checkHealth(metaStore: MetaStore): Promise<MetaStoreStatus> {

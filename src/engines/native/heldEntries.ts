@@ -9,6 +9,7 @@ import type { Reply } from '../../log/askAll.ts';
 import type { LogServer, StoppedServer } from '../../log/LogServer.ts';
 import { readCopy, readStripes, type Sources } from '../../log/loglets/readCopy.ts';
 import type { Cluster } from './cluster.ts';
+import { displacedLines, findDisplaced, toHolding } from './displacedEntries.ts';
 import { observe } from './observe.ts';
 
 /** Servers that answer, or data directories of stopped ones. */
@@ -84,11 +85,45 @@ interface HeldRequest {
   readonly stopped: readonly StoppedServer[];
 }
 
+/**
+ * Opens the entries of a loglet for `log export`. If the repository holds entries that the log lacks, they are read from
+ * there, unless a server that returned after an accepted loss holds at least as many.
+ */
+export async function openExport(
+  cluster: Cluster,
+  request: HeldRequest,
+  written: Written,
+): Promise<{ held: Holding; lines: AsyncGenerator<string> }> {
+  const { archive } = cluster;
+  const displaced =
+    request.stopped.length === 0 ? await findDisplaced(cluster, request.logId, request.logletId) : undefined;
+  if (archive !== undefined && displaced !== undefined) {
+    const { held } = (await lookUpHeld(cluster, request)) ?? {};
+    if (held?.from !== displaced.from || held.to < displaced.to || !displaced.isBeyondEnd)
+      return { held: toHolding(displaced), lines: displacedLines(archive, displaced, written) };
+  }
+  const { held, readers } = await findHeld(cluster, request);
+  return { held, lines: heldLines(readers, [held], written) };
+}
+
 /** Finds the stored entries of one loglet, whether or not it is in the chain, and the readers that can return them. */
 export async function findHeld(
   cluster: Cluster,
-  { logId, logletId, stopped }: HeldRequest,
+  request: HeldRequest,
 ): Promise<{ held: Holding; readers: Readers }> {
+  const found = await lookUpHeld(cluster, request);
+  if (found !== undefined) return found;
+  const where = request.stopped.length === 0 ? 'No reachable server' : 'None of these directories';
+  throw new DrError('E_USAGE', {
+    message: `${where} holds entries of loglet ${request.logletId} of log ${request.logId}. Nothing was written.`,
+    hint: 'Start the servers that stored the loglet, or read the data directory of a stopped server with `--from-data-dir`.',
+  });
+}
+
+async function lookUpHeld(
+  cluster: Cluster,
+  { logId, logletId, stopped }: HeldRequest,
+): Promise<{ held: Holding; readers: Readers } | undefined> {
   const readers: Readers =
     stopped.length === 0 ? cluster.logServers : new Map(stopped.map((one) => [one.serverId, one]));
   const asked = stopped.length === 0 ? cluster : { ...cluster, logServers: new Map() };
@@ -105,10 +140,5 @@ export async function findHeld(
     ...installed,
     ...listHoldings([...candidates, ...orphans]),
   ].find((one) => one.logletId === logletId);
-  if (held !== undefined && held.servers.length > 0) return { held, readers };
-  const where = stopped.length === 0 ? 'No reachable server' : 'None of these directories';
-  throw new DrError('E_USAGE', {
-    message: `${where} holds entries of loglet ${logletId} of log ${logId}. Nothing was written.`,
-    hint: 'Start the servers that stored the loglet, or read the data directory of a stopped server with `--from-data-dir`.',
-  });
+  return held !== undefined && held.servers.length > 0 ? { held, readers } : undefined;
 }

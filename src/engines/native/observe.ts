@@ -14,6 +14,7 @@ import type { LogId, ServerId } from '../../core/ids.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
 import type { InventoryItem } from '../../log/LogServer.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
+import { readBackedUp } from './backedUp.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
@@ -54,6 +55,10 @@ export async function observe(
   // Read the cache before the registers. A register that is older than the cache has then gone backwards, whatever
   // happened in between.
   const cache = await readCache(cluster, only);
+  // For the same reason, the servers are asked after the backed-up entries are listed. The rest of the repository is read
+  // meanwhile, so that an unreachable repository costs one timeout.
+  const fromRepository = useRepository ? readRepository(cluster, only) : readNumbersTaken(cluster);
+  const backedUp = await readBackedUp(useRepository && only === undefined ? cluster : {});
   const [answers, offline, repository, registers, survivors] = await Promise.all([
     Promise.all(
       [...cluster.logServers].map(
@@ -67,7 +72,7 @@ export async function observe(
     Promise.all(
       (extra.dataDirs ?? []).map((dir) => readInventory(cluster.clusterId, dir.inventory, { offline: true })),
     ),
-    useRepository ? readRepository(cluster, only) : readNumbersTaken(cluster),
+    fromRepository,
     readIfThere(into, only),
     Promise.all((extra.metaStores ?? []).map(readSurvivor)),
   ]);
@@ -89,6 +94,7 @@ export async function observe(
     chains: ours,
     rejected: [
       ...repository.rejected,
+      ...backedUp.rejected.filter(({ name }) => !repository.rejected.some((one) => one.name === name)),
       ...cache.rejected,
       ...(extra.rejected ?? []),
       ...survivors.flatMap((one) => one.rejected),
@@ -96,6 +102,7 @@ export async function observe(
       ...others.map(({ source, name }) => ({ source, name, problem: 'It belongs to another cluster.' })),
     ],
     ...(repository.evidence && { repository: repository.evidence }),
+    ...(backedUp.loglets.length > 0 && { backedUp: backedUp.loglets }),
     ...(numberTaken !== undefined && { numberTaken }),
     registers: registers.chains.map(({ chain }) => ({ logId: chain.logId, chain })),
     registerReadable: registers.readable,

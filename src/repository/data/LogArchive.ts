@@ -1,11 +1,14 @@
 import { type ArchiveRef, type DataObject, OBJECT_BYTES, type Span } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
+import { largest } from '../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
+import type { BackedUpLoglet } from '../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
 import { listed, type Repository } from '../Repository.ts';
 import { encodeDocument, withDigest } from '../snapshots/format.ts';
 import {
+  allDataPrefix,
   type DataManifest,
   dataOfKey,
   dataPrefix,
@@ -17,10 +20,12 @@ import {
   objectOfKey,
   objectsPrefix,
   partKey,
+  SET_ASIDE,
   type SegmentRef,
   segmentKey,
   segmentOfKey,
   segmentsPrefix,
+  withoutSetAside,
 } from './format.ts';
 
 /** How often a write is attempted before its unknown outcome is reported. */
@@ -55,14 +60,65 @@ export class LogArchive {
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
   }
 
-  /** Lists the stored objects of a loglet. Every listed object is complete. */
+  /** Lists the stored objects of a loglet that were not set aside. Every listed object is complete. */
   async objects(logId: LogId, logletId: LogletId): Promise<DataObject[]> {
+    const keys = await this.#current(objectsPrefix(this.clusterId, logId, logletId));
+    return keys.flatMap((key) => objectOfKey(key) ?? []);
+  }
+
+  /** Like `objects`, but includes the objects that were set aside. */
+  async allObjects(logId: LogId, logletId: LogletId): Promise<DataObject[]> {
     return await listed(this.repository, objectsPrefix(this.clusterId, logId, logletId), objectOfKey);
   }
 
   /** Lists the completely stored segments by index. It reads only their keys. */
   async segments(logId: LogId): Promise<SegmentRef[]> {
-    return await listed(this.repository, segmentsPrefix(this.clusterId, logId), segmentOfKey);
+    const keys = await this.#current(segmentsPrefix(this.clusterId, logId));
+    return keys.flatMap((key) => segmentOfKey(key) ?? []);
+  }
+
+  /** Finds how far each loglet of one log, or of all logs, is backed up. It takes a single listing. */
+  async loglets(only?: LogId): Promise<BackedUpLoglet[]> {
+    const root = allDataPrefix(this.clusterId);
+    const found = new Map<string, BackedUpLoglet>();
+    for (const key of await this.#current(only === undefined ? root : dataPrefix(this.clusterId, only))) {
+      const named = dataOfKey(key);
+      if (named === undefined || named.kind === 'part') continue;
+      const logId = key.slice(root.length, key.indexOf('/', root.length)) as LogId;
+      const { logletId } = named;
+      const { to = 0n, hasManifest = false } = found.get(`${logId} ${logletId}`) ?? {};
+      found.set(`${logId} ${logletId}`, {
+        logId,
+        logletId,
+        to: largest(to, named.kind === 'object' ? named.object.to : named.ref.end),
+        hasManifest: hasManifest || named.kind === 'segment',
+      });
+    }
+    return [...found.values()];
+  }
+
+  /**
+   * Stops counting these objects as the loglet's backup, and its manifests with them. The manifests go first, because a
+   * backup skips a segment that has one. Idempotent.
+   */
+  async setAside(logId: LogId, logletId: LogletId, objects: readonly DataObject[]): Promise<void> {
+    const manifests = (await this.segments(logId)).filter((ref) => ref.logletId === logletId);
+    for (const key of [
+      ...manifests.map((ref) => segmentKey(this.clusterId, logId, ref)),
+      ...objects.map((object) => objectKey(this.clusterId, logId, logletId, object)),
+    ])
+      await this.#create(`${key}${SET_ASIDE}`, new Uint8Array());
+  }
+
+  async #current(prefix: string): Promise<string[]> {
+    return withoutSetAside(await listed(this.repository, prefix, (key) => key));
+  }
+
+  /** Returns the digest that an object with these consecutive entries has. */
+  digestOf(logId: LogId, logletId: LogletId, entries: readonly Entry[]): string {
+    return sha256(
+      encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...spanOf(entries) }, entries),
+    );
   }
 
   /** Lists and classifies the keys under a log's data prefix. */

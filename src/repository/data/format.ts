@@ -38,7 +38,8 @@ const POSITION_DIGITS = 19;
 const INDEX_DIGITS = 10;
 const SIZE_DIGITS = 10;
 
-export const dataPrefix = (cluster: ClusterId, log: LogId) => `clusters/${cluster}/data/${log}/`;
+export const allDataPrefix = (cluster: ClusterId) => `clusters/${cluster}/data/`;
+export const dataPrefix = (cluster: ClusterId, log: LogId) => `${allDataPrefix(cluster)}${log}/`;
 export const segmentsPrefix = (cluster: ClusterId, log: LogId) => `${dataPrefix(cluster, log)}segments/`;
 export const objectsPrefix = (cluster: ClusterId, log: LogId, loglet: LogletId) =>
   `${dataPrefix(cluster, log)}objects/${loglet}/`;
@@ -74,6 +75,18 @@ export function segmentOfKey(key: string): SegmentRef | undefined {
 /** The key of a manifest for part of a segment: the part that a restore found, or that a restore point needs. */
 export function partKey(cluster: ClusterId, log: LogId, loglet: LogletId, digest: string): string {
   return `${dataPrefix(cluster, log)}parts/${loglet}-${digest}.json`;
+}
+
+/**
+ * An empty object under this suffix marks an object or a manifest as *set aside*: its entries are no longer those of the
+ * log. The object itself stays, because an older restore point may name it.
+ */
+export const SET_ASIDE = '.set-aside';
+
+/** Removes the markers from a listing, and the keys that they mark. */
+export function withoutSetAside(keys: readonly string[]): string[] {
+  const markers = new Set(keys.filter((key) => key.endsWith(SET_ASIDE)));
+  return keys.filter((key) => !markers.has(key) && !markers.has(`${key}${SET_ASIDE}`));
 }
 
 function spanName({ from, to }: Span): string {

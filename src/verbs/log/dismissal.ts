@@ -1,11 +1,18 @@
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
+import { findEntriesBeyondEnds } from '../../core/findings/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
+import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import { readBackedUp } from '../../engines/native/backedUp.ts';
+import { backupData } from '../../engines/native/backupData.ts';
 import { type Cluster, requireRegister } from '../../engines/native/cluster.ts';
+import { findDifferences } from '../../engines/native/compareBackup.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
+import { toHolding } from '../../engines/native/displacedEntries.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import { withPlanId } from '../../plans/plan.ts';
@@ -24,16 +31,32 @@ interface DismissRequest {
  * A loglet that a recovery left out of the chain remains a finding until an operator declares that its entries have
  * been dealt with. The dismissal is stored in the chain, so that every machine sees it. Nothing is deleted, and no
  * verdict depends on it. A rebuild from the loglets alone loses the dismissal, and the finding reappears.
+ *
+ * The same holds for backed-up entries beyond the end of a segment. Objects that differ from the segment itself are set aside
+ * in the repository instead, so that the entries which replaced them can be backed up.
  */
 export async function planDismiss(cluster: Cluster, request: DismissRequest): Promise<DismissPlan> {
   const { logId, logletId } = request;
   const chain = await requireRegister(cluster, logId);
+  const { loglets: backedUp } = await readBackedUp(cluster);
   const observation = await observe(cluster, { useRepository: false });
   const rebuilt = reconstructLog(observation, logId, NO_CONSENT);
   const isForked = rebuilt.branching.forks.length > 0;
-  const loglets = lostBeside(rebuilt.branching, chain).filter(
-    (one) => logletId === undefined || one.logletId === logletId,
+  const isAsked = (one: { readonly logletId: LogletId }) =>
+    logletId === undefined || one.logletId === logletId;
+  const compared = { ...observation, backedUp, registers: [{ logId, chain }] };
+  const differences = (await findDifferences(cluster, compared, 'all')).filter(isAsked);
+  const handled = new Set([...(chain.dismissed ?? []), ...differences.map((one) => one.logletId)]);
+  const beyond = findEntriesBeyondEnds(chain, backedUpOf(compared, logId)).filter(
+    (one) => !handled.has(one.logletId),
   );
+  const loglets = [
+    ...lostBeside(rebuilt.branching, chain),
+    ...[...beyond, ...differences].map(toHolding),
+  ].filter(isAsked);
+  const setAside = differences.length > 0 && {
+    setAside: differences.map((one) => ({ logletId: one.logletId, objects: one.objects })),
+  };
   const decision = isForked ? 'refuse' : loglets.length === 0 ? 'nothing to do' : 'apply';
   return withPlanId({
     schemaVersion: 1 as const,
@@ -53,15 +76,18 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     ),
     logId,
     loglets,
-    actions: decision === 'apply' ? listActions(dismissSteps({ logId, loglets }).steps) : [],
+    ...setAside,
+    actions: decision === 'apply' ? listActions(dismissSteps({ logId, loglets, ...setAside }).steps) : [],
   });
 }
 
 function dismissSteps({
   logId,
   loglets,
-}: Pick<DismissPlan, 'logId' | 'loglets'>): Procedure<Applying<DismissPlan>, void> {
-  const ids = loglets.map(({ logletId }) => logletId);
+  setAside = [],
+}: Pick<DismissPlan, 'logId' | 'loglets' | 'setAside'>): Procedure<Applying<DismissPlan>, void> {
+  const differing = setAside.map(({ logletId }) => logletId);
+  const ids = loglets.map(({ logletId }) => logletId).filter((id) => !differing.includes(id));
   const next = (chain: Chain) => {
     const before = chain.dismissed ?? [];
     const dismissed = [...new Set([...before, ...ids])].sort();
@@ -69,11 +95,30 @@ function dismissSteps({
   };
   const dismiss: Step<Applying<DismissPlan>> = {
     name: 'dismiss',
-    describe: `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. They stay on their servers.`,
+    describe: `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. They are not deleted.`,
     run: async ({ cluster }) =>
       void (await changeChain(cluster, logId, { effect: 'Nothing was changed.', next })),
   };
-  return { steps: [dismiss], result: () => undefined };
+  const replace: Step<Applying<DismissPlan>> = {
+    name: 'set aside',
+    describe: `Mark the old objects of ${differing.join(', ')} as set aside, and back up the entries that log ${logId} has now. No object is deleted.`,
+    run: replaceBackup,
+  };
+  return { steps: [ids.length > 0 && dismiss, differing.length > 0 && replace], result: () => undefined };
+}
+
+/** An object that is set aside may also hold entries that did not change, so the backup is completed at once. */
+async function replaceBackup({
+  cluster,
+  plan: { logId, setAside = [] },
+}: Applying<DismissPlan>): Promise<void> {
+  const { archive } = cluster;
+  if (archive === undefined)
+    throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
+  for (const { logletId, objects } of setAside) await archive.setAside(logId, logletId, objects);
+  const [{ problem } = {}] = await backupData({ cluster, archive }, [logId]);
+  if (problem !== undefined)
+    cluster.reporter.warn(`Log ${logId} is not backed up completely. ${problem.message}`);
 }
 
 export function applyDismiss(cluster: Cluster, plan: DismissPlan, journal: Journal): Promise<void> {
@@ -84,7 +129,7 @@ export const dismissKind: PlanKind<DismissPlan> = {
   steps: dismissSteps,
   text: (plan) =>
     [
-      titleOf(plan, `log ${plan.logId}, dismiss entries that a recovery left out`),
+      titleOf(plan, `log ${plan.logId}, dismiss entries that the log does not serve`),
       ...plan.loglets.map((one) => `  ${holdingText(one)}`),
       ...endingText(plan),
     ].join('\n'),

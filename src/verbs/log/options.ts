@@ -41,7 +41,7 @@ export const log: readonly CommandSpec<App>[] = [
     args: '<LOG>',
     summary: 'export the entries of a loglet that is not in the chain',
     description:
-      'Reads a loglet that a recovery left out, such as the other side of a fork. Use `log append --exported` to append its entries to the log again.',
+      'Reads a loglet that a recovery left out, such as the other side of a fork, or the backed-up entries that a log lost in a rollback. Use `log append --exported` to append its entries to the log again.',
     examples: ['vlog-dr log export orders --loglet "$LOGLET_ID" --out abandoned.jsonl'],
     options: [
       ['--loglet <ID>', 'the loglet, as `assess` names it'],
@@ -58,7 +58,7 @@ export const log: readonly CommandSpec<App>[] = [
     args: '<LOG>',
     summary: 'stop the warning about entries that a recovery left out',
     description:
-      'Records in the chain that you have dealt with these entries. It deletes nothing, and they can still be exported.',
+      'Records that you have dealt with these entries, or with the backed-up entries that a log lost in a rollback. It deletes nothing, and they can still be exported.',
     examples: ['vlog-dr log dismiss orders --apply'],
     options: [['--loglet <ID>', 'dismiss only this loglet, as `assess` names it'], ...PLAN_OPTIONS],
     load: async () => (await import('./command.ts')).logDismissCommand,

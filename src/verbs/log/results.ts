@@ -1,5 +1,12 @@
 import { z } from 'zod';
-import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import {
+  digestSchema,
+  type Frozen,
+  logIdSchema,
+  logletIdSchema,
+  positionSchema,
+  spanSchema,
+} from '../../core/codec/common.ts';
 import { holdingSchema } from '../../core/reconstruct/holdings.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
 
@@ -9,6 +16,17 @@ export const dismissPlanSchema = z.strictObject({
   kind: z.literal('dismiss'),
   logId: logIdSchema,
   loglets: z.array(holdingSchema),
+  /** The objects in the repository that differ from the log, and no longer count as its backup afterwards. */
+  setAside: z
+    .array(
+      z.strictObject({
+        logletId: logletIdSchema,
+        objects: z.array(
+          z.strictObject({ ...spanSchema.shape, sizeBytes: z.number().int().min(1), sha256: digestSchema }),
+        ),
+      }),
+    )
+    .exactOptional(),
 });
 export type DismissPlan = Frozen<z.infer<typeof dismissPlanSchema>>;
 

@@ -1,10 +1,13 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
+import { largest } from '../../core/compare.ts';
 import type { Durability } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
 import { type LogId, logletId, type ServerId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { assertRoom } from '../../core/registerSize.ts';
+import { findRolledBackTail } from '../../core/rollback.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
+import { readBackedUpEnd } from '../../engines/native/backedUp.ts';
 import { type Cluster, logContext } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import {
@@ -31,11 +34,12 @@ export interface ReconfigureState {
   readonly problem?: string;
 }
 
-/** Observes the log without changing anything. */
+/** Observes the log without changing anything. With `isEndDecided`, the caller will first record where the log ends. */
 export async function observeReconfigure(
   cluster: Cluster,
   logId: LogId,
   request: RequestedChange,
+  { isEndDecided = false } = {},
 ): Promise<ReconfigureState> {
   const unknown = [...(request.servers ?? []), ...(request.exclude ?? [])].filter(
     (id) => !cluster.logServers.has(id),
@@ -46,12 +50,20 @@ export async function observeReconfigure(
     });
   const chain = await currentRegister(cluster, logId);
   const last = lastSegment(chain);
+  const backedUp = await readBackedUpEnd(cluster, logId, last.logletId);
   const { copies } = await storesOf(last, cluster.logServers).states();
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const inferred = inferTail(last, foreseenAtSeal(answers));
   // Sealing the loglet would fail with the same contradiction.
   if (last.loss === undefined && inferred.kind === 'tail' && inferred.contradiction !== undefined)
     throw contradicted(last, inferred.contradiction, 'Nothing was changed.');
+  const committed = largest(chain.trimPoint, backedUp === 'unknown' ? 0n : backedUp);
+  const tail = findRolledBackTail(last, answers, committed);
+  if (tail !== undefined && last.loss === undefined && !isEndDecided)
+    throw new DrError('E_CONTRADICTION', {
+      message: `Log ${logId} ends at ${tail} on its servers, but entries up to ${committed} were committed. A new loglet would reuse their positions. Nothing was changed.`,
+      hint: `Put back the servers' newest data, or run \`vlog-dr seal ${logId}\` to end the loglet at ${committed}.`,
+    });
   assertRoom(chain, cluster.metaStore.description.registerLimit, 'Nothing was changed.');
   const responders = copies.map((copy) => copy.serverId);
   return { chain, responders, ...(await preview(cluster, chain, request)) };

@@ -124,7 +124,7 @@ const LOGS_AT_A_TIME = 8;
  * chain.
  */
 export async function verify(cluster: Cluster, options: VerifyOptions = {}): Promise<Verification> {
-  const state = deriveState(await observeCluster(cluster));
+  const state = deriveState(await observeCluster(cluster, 'all'));
   const stage = cluster.reporter.stage('reading every copy');
   const checks = await TaskPool.each(state.logs, LOGS_AT_A_TIME, (log) =>
     readLog(cluster, log, { state, stage }),
@@ -145,7 +145,7 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
   // Observe again so that the report is current. The chains now record the accepted losses.
   const problems = hasChanged
     ? [
-        ...findProblems(deriveState(await observeCluster(cluster))),
+        ...findProblems(deriveState(await observeCluster(cluster, 'all'))),
         ...read.filter((one) => !isAccepted(one, changed.accepted)),
       ]
     : found;

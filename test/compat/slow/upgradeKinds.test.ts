@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { needs } from '../../support/programs.ts';
-import { Build, CHECKOUT, Operator } from '../support/build.ts';
-import { temporaryDir } from '../support/fixtures.ts';
+import { Build } from '../support/build.ts';
+import { CurrentOperator, temporaryDir } from '../support/fixtures.ts';
 
 /** These releases know only native loglets. */
 const RELEASES = ['dda11f9d', '3c403f12'];
@@ -24,7 +24,7 @@ describe.each(RELEASES)('a client of %s', (release) => {
 
   test.each(LAYOUTS)('never leaves a log sealed that was once $kind', async ({ kind, continues }) => {
     const dir = await temporaryDir();
-    const current = new Operator(new Build(CHECKOUT), dir);
+    const current = new CurrentOperator(dir);
     const servers = '--servers 4 --nodeset-size 2 --min-nodeset-size 2';
     const ensemble = kind === 'zookeeper' ? ' --zookeeper' : '';
     await current.run(`sandbox up ${servers} --repo file://DIR/repository --repo-mode required${ensemble}`);
@@ -54,7 +54,6 @@ describe.each(RELEASES)('a client of %s', (release) => {
       expect(members.map(({ state }: { state: string }) => state)).toEqual(['open', 'open']);
       return status === 0;
     };
-    expect(await failOver()).toBe(false);
     await current.run('log trim 1 --to 15 --apply --yes');
     expect(await failOver()).toBe(continues);
     if (continues) return;

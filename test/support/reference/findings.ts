@@ -27,6 +27,12 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   METASTORE_STALE: 'The MetaStore holds an outdated chain. Do not reconfigure the log.',
   REGISTER_UNREADABLE: "A log's register exists but cannot be read.",
   METASTORE_UNREACHABLE: 'The MetaStore does not respond. Running clients can still append.',
+  TAIL_WENT_BACK:
+    'The last loglet ends below a position that was backed up or trimmed, so its stores have lost committed entries. The next append would reuse a position.',
+  BACKUP_DIFFERS:
+    'The repository and the servers hold different entries at the same position of a loglet. The segment is not backed up until you export and dismiss the old entries.',
+  POSITIONS_REUSED:
+    'The repository holds committed entries beyond the end of a segment, and the log has continued without them. It is a warning if a loss was accepted there.',
   SEGMENT_LOST: 'No server has some positions. A backup of the entries or an old disk may still have them.',
   LOGLET_UNSEALABLE:
     'The end of a log is unknown, because unreachable servers could hold the only copies of acknowledged entries.',

@@ -34,6 +34,7 @@ type HasWork = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bo
  *   restore --to This restores the logs that an interrupted restore of the whole cluster did not reach.
  *   repair       Repaired descriptors give a rebuild more evidence.
  *   rebuild      The register must be correct before a new loglet is based on it.
+ *   log dismiss  Backed-up entries that the log has replaced must not be restored into it.
  *   seal         The operator decides where a loglet without a seal quorum ends.
  *   reconfigure  This resumes appends. It also ends a damaged last loglet, so that its copies can be repaired.
  *   repair       Copies are repaired before a backup or a verification reads them.
@@ -50,6 +51,7 @@ const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])
   ['restore', always, '--to'],
   ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
+  ['log dismiss', (_, __, { finding }) => DISPLACED.has(finding.code)],
   ['seal', always],
   ['reconfigure', canReconfigure],
   ['repair', canRepair],
@@ -63,6 +65,8 @@ const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])
   ['doctor', always],
   ['verify', always],
 ];
+
+const DISPLACED: ReadonlySet<Finding['code']> = new Set(['BACKUP_DIFFERS', 'POSITIONS_REUSED']);
 
 const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set<Finding['code']>([
   'WRONG_CLUSTER',

@@ -64,6 +64,12 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
   const { ends, at, pauseMs, tries } = await untilShown(cluster);
   const logIds = [...ends.keys()];
   const copied = await backupData(deps, logIds);
+  // The objects of such a log cover its positions, but with other entries than the log has now.
+  const conflict = copied.find(({ problem }) => problem?.code === 'E_CONTRADICTION');
+  if (conflict?.problem !== undefined)
+    throw new DrError('E_CONTRADICTION', {
+      message: `No restore point was created, because log ${conflict.logId} contradicts its backup. ${conflict.problem.message}`,
+    });
   const warnings: string[] = [];
   const logs: NativePoint['logs'][number][] = [];
   for (const [logId, end] of ends) {

@@ -13,6 +13,7 @@ import { DrError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { assertRoom, type RegisterLimit } from '../../../core/registerSize.ts';
+import { findRolledBackTail } from '../../../core/rollback.ts';
 import { tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
 import { logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
@@ -112,15 +113,24 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
 /** Servers that have returned since planning may hold acknowledged entries beyond the planned end of the loglet. */
 async function assertStillLost(
   { cluster, plan }: RestoreInput,
-  { logletId, end }: RestoredSegment,
+  { logletId, end, missing }: RestoredSegment,
 ): Promise<void> {
-  const last = lastSegment(await requireRegister(cluster, plan.logId));
+  const chain = await requireRegister(cluster, plan.logId);
+  const last = lastSegment(chain);
   if (last.logletId !== logletId || last.loss !== undefined) return;
   await assertNotAlive(cluster, last.nodeset);
   const { copies } = await storesOf(last, cluster.logServers).states();
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  if (isSealable && findRolledBackTail(last, answers, end) !== undefined) {
+    // A loglet that was rolled back may still take appends, and the archive would hide any that followed the plan.
+    const sealed = (await storesOf(last, cluster.logServers).seal(chain.generation)).copies;
+    const tails = sealed.map(({ serverId, state }) => tailAnswer(serverId, state));
+    const tail = findRolledBackTail(last, tails, end);
+    if (tail !== undefined && tail <= (missing.at(-1)?.from ?? end)) return;
+    throw outOfDate(plan, `loglet ${logletId}, which is now sealed, has taken more entries`);
+  }
   if (isSealable || tailAcceptingLoss(last, answers) > end)
     throw outOfDate(
       plan,

@@ -1,5 +1,6 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
-import type { Chain } from '../../../core/chain.ts';
+import type { Chain, Segment } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import { deriveState, findLoglet, findVerdict, type LogState } from '../../../core/findings/clusterState.ts';
 import { barred, runChecks } from '../../../core/findings/findings.ts';
@@ -85,7 +86,9 @@ async function observeRestore(
     segments.push({ ...need, ...held });
   }
   const endsLast = segments.some(({ place }) => place === 'last');
-  const noPlace = endsLast ? (await observeReconfigure(cluster, logId, {})).problem : undefined;
+  const noPlace = endsLast
+    ? (await observeReconfigure(cluster, logId, {}, { isEndDecided: true })).problem
+    : undefined;
   const repository = { url: archive.repository.url, repositoryId };
   const isSigned = archive.repository.signed !== undefined;
   return { chain, repository, isSigned, segments, ...(noPlace !== undefined && { noPlace }) };
@@ -105,8 +108,8 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
       return missing.length > 0 ? [{ segment, place: 'ended', from, missing, silent }] : [];
     }
     const last = rebuilt.end?.last;
-    if (last?.state !== 'unsealable') return [];
-    const reached = last.tailAcceptingLoss;
+    const reached = last?.state === 'unsealable' ? last.tailAcceptingLoss : rolledBackTail(log, segment);
+    if (reached === undefined) return [];
     const info = findLoglet(log, segment.logletId);
     const copies = info === undefined ? [] : liveMembers(info);
     const answering = new Set(copies.map(({ serverId }) => serverId));
@@ -114,6 +117,13 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
     const absent = segment.nodeset.map(({ serverId }) => serverId).filter((id) => !answering.has(id));
     return [{ segment, place: 'last', from, missing, silent: absent, reached }];
   });
+}
+
+/** The tail of a last loglet that can be sealed, but that ends below its backup. */
+function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Position | undefined {
+  if (loss === undefined) return rebuilt.beyondEnd.found;
+  const stored = last?.live.map(({ state }) => state.localTail) ?? [];
+  return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
 }
 
 /** The number of objects that are read and checked concurrently. */

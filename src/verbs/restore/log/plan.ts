@@ -262,6 +262,7 @@ function listAssumptions(
     `The ${positions} restored entries remain in ${url}. Readers read them from there from now on, and no other copy exists.`,
     ...unsignedAssumption({ isSigned }),
     last !== undefined &&
+      last.silent.length > 0 &&
       `${last.silent.join(', ')} are permanently cut off. If one of them served clients that still have the old chain, the log would fork.`,
   );
 }

@@ -92,7 +92,7 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
   const problems: string[] = [];
   let [objects, bytes, heldTo] = [0, 0, end];
   for (const { logletId, from, to, manifest } of segments) {
-    const there = await archive.objects(logId, logletId);
+    const there = await archive.allObjects(logId, logletId);
     try {
       const { objects: named } = await archive.manifest(manifest.key, manifest.digest);
       const { used, gaps } = coverageOf(named, { from, to });

@@ -1,0 +1,106 @@
+import { grouped, largest } from '../compare.ts';
+import type { BackedUpLoglet, ChainEvidence, Observation } from '../evidence.ts';
+import type { LogId, LogletId, Position } from '../ids.ts';
+import { findRolledBackTail } from '../rollback.ts';
+import { tailAnswer } from '../tail.ts';
+import type { Branching } from './branch.ts';
+import { liveMembers } from './candidates.ts';
+import type { EndOfChain } from './end.ts';
+import type { LogletInfo } from './logletInfo.ts';
+import { once } from './order.ts';
+import type { LogProblem } from './problems.ts';
+
+/** Committed entries that the repository holds, and that the rebuilt chain would lack (protocol §5). */
+export interface BeyondEnd {
+  readonly problems: readonly LogProblem[];
+  /** The lowest position whose committed entry the chain lacks. */
+  readonly firstMissing?: Position;
+  /** The position at which the last loglet ends without the repository. Absent if the repository holds nothing beyond it. */
+  readonly found?: Position;
+  /** The lowest position at which the log may continue. Absent together with `found`. */
+  readonly continueAt?: Position;
+}
+
+interface BeyondEndInput {
+  readonly backedUp: readonly BackedUpLoglet[];
+  readonly path: readonly LogletInfo[];
+  readonly branching: Branching;
+  readonly end: EndOfChain | undefined;
+  readonly trimPoint: Position;
+  readonly chains: readonly ChainEvidence[];
+}
+
+const byLog = once((all: readonly BackedUpLoglet[]) => grouped(all, ({ logId }) => logId));
+
+export function backedUpOf(
+  { backedUp }: Pick<Observation, 'backedUp'>,
+  logId: LogId,
+): readonly BackedUpLoglet[] {
+  return (backedUp && byLog(backedUp).get(logId)) ?? [];
+}
+
+/**
+ * Compares a rebuilt chain with the entries in the repository. Only committed entries are backed up, so an entry beyond the
+ * end of its loglet shows that stores were rolled back, or that the end was found without the right ones.
+ */
+export function findBeyondEnd(input: BeyondEndInput): BeyondEnd {
+  const { backedUp, path, branching, end, trimPoint, chains } = input;
+  if (end === undefined || backedUp.length === 0) return { problems: [] };
+  // The rules for siblings already account for the loglets that they leave out.
+  const settled = new Set<LogletId>([
+    ...[...branching.abandoned, ...branching.otherSides].map(({ logletId }) => logletId),
+    ...chains.flatMap(({ chain }) => chain.dismissed ?? []),
+  ]);
+  const held = new Map(
+    backedUp.flatMap((one) =>
+      one.to > trimPoint && !settled.has(one.logletId) ? [[one.logletId, one]] : [],
+    ),
+  );
+  const reused = path.flatMap((info, at) => {
+    const [to, next] = [held.get(info.logletId)?.to ?? 0n, path[at + 1]];
+    if (next === undefined) return [];
+    held.delete(info.logletId);
+    const isKnown = to <= next.start || info.segment?.loss !== undefined;
+    return isKnown ? [] : [{ index: info.index, from: next.start, to }];
+  });
+  const problems = reused.map(({ index, from, to }) =>
+    toProblem(
+      `The repository holds committed entries of segment ${index} up to ${to}, but the log continued at ${from} without them.`,
+    ),
+  );
+  const [highest] = [...held.values()].sort((a, b) => (a.to > b.to ? -1 : 1));
+  const found = highest && endBelow(end, highest.to);
+  if (highest === undefined || found === undefined)
+    return { problems, ...(reused[0] && { firstMissing: reused[0].from }) };
+  const { tip, last } = end;
+  const continueAt = largest(highest.to, last.state === 'unsealable' ? 0n : highestTail(tip));
+  const beyond = { firstMissing: reused[0]?.from ?? found, found, continueAt };
+  const isTip = highest.logletId === tip.logletId;
+  // The operator has to accept the loss of an unsealable loglet in any case, and its backup only reduces that loss.
+  if (isTip && last.state === 'unsealable') return { problems, ...beyond };
+  const of = isTip ? 'it' : `loglet ${highest.logletId}, which is not in this chain,`;
+  const problem = toProblem(
+    `Segment ${tip.index} ends at ${found} on its servers, but the repository holds committed entries of ${of} up to ${highest.to}. Servers may have been restored from older copies, and more entries may have been acknowledged. The log would continue at ${continueAt}.`,
+  );
+  return { problems: [...problems, problem], ...beyond };
+}
+
+/** Returns the end of the last loglet if it is known to lie below `committed`, and no operator has decided it. */
+function endBelow({ tip, last }: EndOfChain, committed: Position): Position | undefined {
+  const { durability, segment } = tip;
+  if (segment?.loss !== undefined) return undefined;
+  if (last.state === 'unsealable')
+    return last.tailAcceptingLoss < committed ? last.tailAcceptingLoss : undefined;
+  const answers = liveMembers(tip).map(({ serverId, state }) => tailAnswer(serverId, state));
+  return durability && findRolledBackTail({ ...tip, durability }, answers, committed);
+}
+
+function highestTail(tip: LogletInfo): Position {
+  return liveMembers(tip)
+    .map(({ state }) => state.localTail)
+    .reduce(largest, tip.start);
+}
+
+function toProblem(message: string): LogProblem {
+  return { kind: 'backup beyond the end', weighs: 'unproven', message };
+}

@@ -1,0 +1,139 @@
+import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
+import type { Chain, Entry } from '../../core/chain.ts';
+import { largest } from '../../core/compare.ts';
+import type { Loglet } from '../../log/loglets/Loglet.ts';
+import { entryBytes } from '../../repository/data/format.ts';
+import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { TaskPool } from '../../system/concurrency.ts';
+import type { Cluster } from './cluster.ts';
+import { compareWithBackup } from './compareBackup.ts';
+import { readSpan, type Unread } from './readSpan.ts';
+
+interface SegmentWork {
+  readonly cluster: Cluster;
+  readonly archive: LogArchive;
+  readonly chain: Chain;
+  readonly loglet: Loglet;
+  /** The range of the segment that is determined and not trimmed. */
+  readonly wanted: Span;
+  /** True if the segment's end can no longer move, so a manifest may declare the segment complete. */
+  readonly final: boolean;
+  /** The upload pool that all segments share. */
+  readonly uploads: TaskPool;
+  readonly progress: (object: DataObject) => void;
+}
+
+export interface SegmentDone {
+  readonly index: number;
+  readonly wanted: Span;
+  readonly gaps: readonly Span[];
+  readonly unread: readonly Unread[];
+  /** True if a manifest declares the segment complete. */
+  readonly whole: boolean;
+  /** Explains how the segment contradicts its earlier backup. Nothing of it was uploaded. */
+  readonly conflict?: string;
+}
+
+/**
+ * Uploads the parts of a segment that the repository lacks: first the objects, each durable by itself, then the
+ * manifest. If the backup is killed at any point, the next run finds the objects by name and resumes without sending
+ * them again.
+ *
+ * The names alone do not show that the objects hold the entries which the servers have now, so they are compared first.
+ */
+export async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
+  const { archive, chain, wanted, loglet } = work;
+  const { logId } = chain;
+  const { segment } = loglet;
+  const { index } = segment;
+  const objects = await archive.objects(logId, segment.logletId);
+  const compared = await compareWithBackup(work, chain, { segment, objects, depth: 'held' });
+  const refused = { index, wanted, unread: [], whole: false };
+  if (compared.difference !== undefined) {
+    const { from } = compared.difference;
+    const conflict = `The repository holds different entries of segment ${index} than the servers, starting at position ${from}.`;
+    const gaps = [{ from, to: largest(wanted.to, from + 1n) }];
+    return { ...refused, gaps, conflict };
+  }
+  if (compared.rolledBack !== undefined) {
+    const { from, to } = compared.rolledBack;
+    const conflict = `Segment ${index} ends at ${from} on its servers, but the repository holds its entries up to ${to}.`;
+    return { ...refused, gaps: [compared.rolledBack], conflict };
+  }
+  const there = mergeable(archive, objects, wanted);
+  const added: DataObject[] = [];
+  const unread: Unread[] = [];
+  for (const gap of coverageOf(there, wanted).gaps) {
+    const left = await fill(work, gap, added);
+    if (left !== undefined) unread.push(left);
+  }
+  const { used, gaps } = coverageOf([...there, ...added], wanted);
+  const end = segment.end;
+  // A segment with a manifest is not compared again, so the manifest of a ZooKeeper loglet waits for the comparison.
+  const isCompared = compared.isComplete || segment.kind !== 'zookeeper';
+  const whole = work.final && isCompared && gaps.length === 0 && end !== undefined;
+  if (whole) {
+    const held = { spans: [wanted], objects: used };
+    await archive.putManifest(logId, { ...segment, end }, held);
+  }
+  return { index, wanted, gaps, unread, whole };
+}
+
+/** If a segment ends with this many consecutive small objects, as a follower leaves them, they are rewritten as one. */
+const SMALL_ONES = 32;
+
+/**
+ * Returns the existing objects, minus the small ones that should be rewritten. Those stay in the repository until a
+ * prune, because a manifest may name them.
+ */
+function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Span): readonly DataObject[] {
+  const { used, gaps } = coverageOf(there, wanted);
+  const lastLarge = used.findLastIndex(({ sizeBytes }) => sizeBytes >= archive.objectBytes);
+  const small = used.slice(lastLarge + 1);
+  const first = small[0];
+  if (
+    small.length < SMALL_ONES ||
+    first === undefined ||
+    gaps.some(({ to }) => to > first.from && to < wanted.to)
+  )
+    return there;
+  return there.filter(({ from, to }) => from < first.from || to > (small.at(-1)?.to ?? 0n));
+}
+
+/** Uploads a gap as one or more objects, and resolves when all of them are durable. */
+async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
+  const pending: Promise<void>[] = [];
+  const send = async (entries: readonly Entry[]) => {
+    const { archive, chain, loglet, uploads, progress } = work;
+    await uploads.begin(() => {
+      const sent = archive.putObject(chain.logId, loglet.segment.logletId, entries).then((object) => {
+        added.push(object);
+        progress(object);
+      });
+      // The error is thrown below, where the uploads are awaited. Until then it must not count as an unhandled
+      // rejection.
+      sent.catch(() => {});
+      pending.push(sent);
+      return sent;
+    });
+  };
+  const reading = readSpan(work.loglet, gap);
+  let entries: Entry[] = [];
+  let bytes = 0;
+  for (;;) {
+    const read = await reading.next();
+    if (read.done === true) {
+      if (entries.length > 0) await send(entries);
+      await Promise.all(pending);
+      return read.value;
+    }
+    for (const entry of read.value) {
+      entries.push(entry);
+      bytes += entryBytes(entry);
+      if (bytes < work.archive.objectBytes) continue;
+      await send(entries);
+      entries = [];
+      bytes = 0;
+    }
+  }
+}
