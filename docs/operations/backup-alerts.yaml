@@ -73,6 +73,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The follower has missed at least two scheduled test restores.
+      - alert: VlogDrLogRolledBack
+        expr: vlog_dr_alarms{kind="rolledBack"} > 0
+        labels: { severity: page }
+        annotations:
+          summary: A log of Restate has gone back in time, and has lost acknowledged records. Run `vlog-dr assess`.
+      - alert: VlogDrClockSkew
+        expr: vlog_dr_alarms{kind="clockSkew"} > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: The clocks of the follower's machine and of Restate's nodes differ. Run `vlog-dr doctor`.
       - alert: VlogDrMetaStoreUnwell
         expr: vlog_dr_metastore_health < 2
         for: 2m

@@ -94,6 +94,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   ENSEMBLE_DEGRADED: ['Some members of the ZooKeeper ensemble are missing; it still works.'],
   ARCHIVE_GAP: ['The record archive has a gap, so some moments cannot be restored.'],
   ARCHIVE_BEHIND: ['The record archive is behind the cluster.'],
+  LOG_ROLLED_BACK: ['A log has gone back in time, and has lost acknowledged records.'],
   ARCHIVE_DAMAGED: ['The record archive is damaged.'],
   RESTORE_POINT_DAMAGED: ['The newest restore point is damaged.'],
   TEST_RESTORE_FAILED: ['The last test restore failed.'],

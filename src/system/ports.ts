@@ -2,9 +2,19 @@
 export interface Clock {
   /** Milliseconds since 1970. May jump; never used to order events. */
   now(): number;
+  /** Milliseconds since an arbitrary moment. It does not jump. A clock whose `now` never jumps may omit it. */
+  monotonic?(): number;
   /** Resolves after `ms`, or rejects with the signal's reason as soon as it is aborted. */
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
 }
+
+/** Returns a clock for measuring durations. Its `now` never jumps, and is not a date. */
+export function steadyClock(clock: Clock): Clock {
+  return { now: () => clock.monotonic?.() ?? clock.now(), sleep: (ms, signal) => clock.sleep(ms, signal) };
+}
+
+/** A larger difference between two clocks is reported. */
+export const MAX_SKEW_MS = 5_000;
 
 /** The offset of a server's clock from ours. */
 export interface ClockReading {

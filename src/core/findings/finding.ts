@@ -304,6 +304,7 @@ const CODES = {
   METASTORE_DEGRADED: { severity: 'warning', next: nextCommand('doctor') },
   ARCHIVE_GAP: { severity: 'critical' },
   ARCHIVE_BEHIND: { severity: 'critical' },
+  LOG_ROLLED_BACK: { severity: 'warning' },
   ARCHIVE_DAMAGED: { severity: 'warning' },
   ARCHIVE_WITHOUT_BASE: { severity: 'warning' },
   RESTORE_POINT_DAMAGED: { severity: 'warning' },

@@ -1,4 +1,5 @@
 import type { Span } from '../archive.ts';
+import { omitUndefined } from '../compare.ts';
 import type { Segment } from './values.ts';
 
 /** A committed record of a Restate log. Its keys and body are opaque. */
@@ -27,10 +28,17 @@ export interface LogExtent {
 
 export interface Progress {
   /**
-   * The history holds every record that any log committed before this time, in milliseconds by the follower's clock.
+   * The history holds every record that any log committed before this time, in milliseconds by the nodes' clocks.
    * It is absent until the follower has reached the tails of all logs.
    */
   readonly completeUntil?: number;
+  /**
+   * `completeUntil` of a higher epoch replaces that of a lower one, even if it is earlier. The epoch is raised when the
+   * nodes' clocks were set back. Without an epoch, `completeUntil` is by the clock of the machine that wrote it.
+   */
+  readonly clockEpoch?: number;
+  /** The last `completeUntil` without an epoch. The bases of that time are dated by the same clock. */
+  readonly formerUntil?: number;
   /** When a follower last wrote to the history. Without a follower it is extended only now and then, so lag is expected. */
   readonly followedAt?: number;
   /** The operator has declared that no follower runs after this `followedAt`. A follower that writes later overrides that. */
@@ -52,6 +60,8 @@ export interface HistoryStart {
   readonly reason: 'first' | 'gap' | 'diverged';
   /** The records after the previous history that could not be archived. */
   readonly gaps: readonly LogGap[];
+  /** The logs that no longer have the last record that the previous history holds. */
+  readonly rolledBack?: readonly number[];
 }
 
 /**
@@ -61,14 +71,6 @@ export interface HistoryStart {
 export interface History extends Progress {
   readonly number: number;
   readonly start: HistoryStart;
-}
-
-/**
- * Finds the history that the cluster was verified to be in at this time. A snapshot that was taken then can be
- * continued with the records of that history.
- */
-export function findHistoryAt<T extends History>(histories: readonly T[], at: number): T | undefined {
-  return histories.findLast(({ start, completeUntil = -1 }) => start.at <= at && at <= completeUntil);
 }
 
 export function findExtent({ logs }: Progress, logId: number): LogExtent | undefined {
@@ -88,8 +90,6 @@ export function isFollowed({ followedAt = -1 }: Progress, histories: readonly Pr
   return followedAt > Math.max(-1, ...histories.map(({ stoppedAfter = -1 }) => stoppedAfter));
 }
 
-const TIMES = ['completeUntil', 'followedAt', 'stoppedAfter'] as const;
-
 /** Combines two states of the same history. */
 export function mergeProgress(one: Progress, other: Progress): Progress {
   const logs = new Map(one.logs.map((log) => [log.logId, log]));
@@ -98,13 +98,24 @@ export function mergeProgress(one: Progress, other: Progress): Progress {
     if (known === undefined || log.next > known.next)
       logs.set(log.logId, { ...log, from: known?.from ?? log.from });
   }
-  const times: Partial<Record<(typeof TIMES)[number], number>> = {};
-  for (const name of TIMES) {
-    const latest = Math.max(one[name] ?? -1, other[name] ?? -1);
-    if (latest >= 0) times[name] = latest;
-  }
+  const both = [one, other];
+  const clockEpoch = highest(both.map((side) => side.clockEpoch));
+  const findEnd = (epoch: number | undefined): number | undefined =>
+    highest(both.map((side) => (side.clockEpoch === epoch ? side.completeUntil : undefined)));
+  const formerEnds = clockEpoch === undefined ? [] : [findEnd(undefined), one.formerUntil, other.formerUntil];
   return {
-    ...times,
+    ...omitUndefined({
+      completeUntil: findEnd(clockEpoch),
+      clockEpoch,
+      formerUntil: highest(formerEnds),
+      followedAt: highest([one.followedAt, other.followedAt]),
+      stoppedAfter: highest([one.stoppedAfter, other.stoppedAfter]),
+    }),
     logs: [...logs.values()].sort((a, b) => a.logId - b.logId),
   };
+}
+
+function highest(values: readonly (number | undefined)[]): number | undefined {
+  const known = values.filter((value) => value !== undefined);
+  return known.length === 0 ? undefined : Math.max(...known);
 }

@@ -19,6 +19,11 @@ export function formatSnapshotId(unique: bigint): string {
   return `snap_1${toBase62(unique, 22)}`;
 }
 
+/** A deployment's id is a ULID, given here as its two halves. Its bytes are reversed too. */
+export function formatDeploymentId(high: bigint, low: bigint): string {
+  return `dp_1${toBase62((reverseBytes(low) << 64n) | reverseBytes(high), 22)}`;
+}
+
 export function parsePartitionKey(invocationId: string): bigint {
   const digits = [...invocationId.slice(PREFIX.length, PREFIX.length + KEY_DIGITS)];
   return reverseBytes(digits.reduce((sum, digit) => sum * 62n + BigInt(DIGITS.indexOf(digit)), 0n));

@@ -1,3 +1,5 @@
+import type { RegisterValue } from '../registerSet.ts';
+
 /** A record as a log-server holds it. */
 export interface StoredRecord {
   readonly offset: bigint;
@@ -31,6 +33,12 @@ export interface RecordContent {
   readonly message?: { readonly sender: number; readonly sequenceNumber: bigint };
   /** The partition has sent all of its messages up to this sequence number. */
   readonly sentUpTo?: bigint;
+  /** The partition adopts this version of the deployments or of the rules. */
+  readonly register?: { readonly key: string; readonly value: RegisterValue };
+  /** From here on, the invocation can continue only on this deployment. */
+  readonly pin?: { readonly invocation: string; readonly deployment: string };
+  /** The id of an invocation whose handler has ended. */
+  readonly ended?: string;
   /** The invocation that the record starts or advances comes first, then the others that it mentions. */
   readonly invocations: readonly NamedInvocation[];
 }

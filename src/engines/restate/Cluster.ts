@@ -109,6 +109,9 @@ export interface RestateCluster {
   /** Asks one node who it is and which versions of the registers it caches. This is much cheaper than `observeNode`. */
   identify(address: string): Promise<NodeIdent>;
 
+  /** The time by one node's clock, in milliseconds since 1970; `undefined` unless it has joined and has the admin role. */
+  readTime(address: string): Promise<number | undefined>;
+
   /** Queries one address that `observe` does not know. The node is not used for anything else. */
   observeNode(address: string): Promise<NodeEvidence>;
 

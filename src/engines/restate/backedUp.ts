@@ -4,8 +4,8 @@ import type { FoundSet } from '../../core/restate/sets.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
 import { Bases } from '../../repository/restateBases/Bases.ts';
 import { listLineage, readOrigin } from '../../repository/restateBases/origins.ts';
+import { mayBeTakenDuring } from '../../repository/restateRecords/moments.ts';
 import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
-import { isTakenDuring } from '../../repository/restateRecords/restorable.ts';
 import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
 import type { RestateDeps } from './observe.ts';
 import { decodeSet } from './observeLogs.ts';
@@ -124,7 +124,7 @@ async function readData(
     new RecordArchive(repository, fingerprint).summarize(),
     new Bases(repository, fingerprint).list(),
   ]);
-  const continued = histories.filter((history) => refs.some((ref) => isTakenDuring(ref, history)));
+  const continued = histories.filter((history) => refs.some((ref) => mayBeTakenDuring(ref, history)));
   const times = [...continued.map(({ completeUntil = 0 }) => completeUntil), ...refs.map(({ at }) => at)];
   const ends = (histories.at(-1)?.logs ?? []).flatMap(({ logId, next, last }) =>
     last === undefined ? [] : { logId, end: next, segmentIndex: last.segmentIndex },

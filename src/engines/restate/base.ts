@@ -12,12 +12,15 @@ import {
   CHUNK_BYTES,
   listFiles,
 } from '../../repository/restateBases/format.ts';
+import { readSnapshotTime } from '../../repository/restateRecords/moments.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
 import { withProgress } from '../../system/progress.ts';
 import { retry } from '../../system/retry.ts';
+import { RollbackGuard, staleSnapshotError } from './archive/rollbacks.ts';
 import { type ExpectedOwner, takeSet } from './backup.ts';
 import type { RestateCluster } from './Cluster.ts';
+import { ClusterClock } from './ClusterClock.ts';
 import { decodeSnapshotFiles, type SnapshotFile } from './format/partitionSnapshots.ts';
 import { decodeSet } from './observeLogs.ts';
 import { readNewest } from './partitionSnapshots.ts';
@@ -47,11 +50,12 @@ const COPY_TRIES = 3;
  * `confirm` runs before the base is written, and may throw to prevent that.
  */
 export async function takeBase(
-  deps: BaseDeps,
+  deps: BaseDeps & { readonly history?: number },
   id: string,
   confirm?: (base: Omit<Base, 'digest'>) => Promise<void>,
 ): Promise<Base> {
-  const { cluster, clock, expected, writtenBy } = deps;
+  const { cluster, expected, history, writtenBy } = deps;
+  const clock = new ClusterClock(deps);
   const { owner, set, source, because } = await takeSet(cluster, expected);
   const partitions = decodeSet('store', 'the store', set).set.table?.partitions ?? [];
   if (source !== 'store' || partitions.length === 0)
@@ -60,20 +64,25 @@ export async function takeBase(
       hint: 'Run `vlog-dr assess`.',
     });
   const bases = new Bases(deps.repository, owner.fingerprint);
-  const snapshots = await copySnapshots(deps, bases, { partitions });
+  const begunAt = await clock.read();
+  const snapshots = await copySnapshots({ ...deps, clock }, bases, { partitions, begunAt });
   const readTails = (): Promise<bigint[]> =>
     Promise.all(
       partitions.map(async ({ logId }) => (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn),
     );
   const settled = await readTails();
+  // The registers must include every deployment that a snapshot refers to, and none that is later than the base.
+  const registers = encodeRegisters(new Map([...set, ...(await takeSet(cluster, expected)).set]));
   const ends = await readTails();
-  const at = clock.now();
+  const at = await clock.read();
   const base: Omit<Base, 'digest'> = {
     schemaVersion: 1,
     kind: 'restate-base',
     id,
     cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
     at,
+    begunAt,
+    ...(history !== undefined && { history }),
     logs: partitions.map(({ logId }, index) => {
       const snapshot = snapshots[index];
       return {
@@ -84,8 +93,7 @@ export async function takeBase(
         ...(snapshot && { snapshot }),
       };
     }),
-    // The registers are read again, so that they include every deployment that a snapshot refers to.
-    registers: encodeRegisters(new Map([...set, ...(await takeSet(cluster, expected)).set])),
+    registers,
     writtenBy,
   };
   await confirm?.(base);
@@ -102,14 +110,19 @@ interface Copying {
   readonly signal: AbortSignal | undefined;
 }
 
-/**
- * Returns a copy of a snapshot of each partition, or none if Restate has no snapshot destination. With `reuseWithin`, an
- * existing snapshot is used if it is at most that many records behind its log.
- */
+interface SnapshotRequest {
+  readonly partitions: PartitionTable['partitions'];
+  /** The nodes' time before this call. */
+  readonly begunAt: number;
+  /** An existing snapshot is used if it is at most this many records behind its log. */
+  readonly reuseWithin?: bigint;
+}
+
+/** Returns a copy of a snapshot of each partition, or none if Restate has no snapshot destination. */
 export async function copySnapshots(
   deps: BaseDeps,
   bases: Bases,
-  { partitions, reuseWithin }: { partitions: PartitionTable['partitions']; reuseWithin?: bigint },
+  { partitions, begunAt, reuseWithin }: SnapshotRequest,
 ): Promise<BaseSnapshot[]> {
   const { partitionSnapshots: source, cluster, clock, signal } = deps;
   if (source === undefined) return [];
@@ -119,12 +132,18 @@ export async function copySnapshots(
   const files = previous !== undefined && 'base' in previous ? listFiles(previous.base) : [];
   const known = new Map(files.map((file) => [file.identity, file]));
   const stored = await bases.storedChunks();
+  const guard = new RollbackGuard(deps);
   const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id, logId }) => {
     const existing = reuseWithin === undefined ? undefined : await readNewest(source, id);
     const tail = existing && (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn;
-    if (existing === undefined || (tail ?? 0n) - existing.lsn > (reuseWithin ?? 0n))
-      await retry(clock, { ...RETRYING, signal }, () => cluster.snapshotPartition(id));
-    return await retry(clock, RETRYING, () => describeNewest(source, id), wasPruned);
+    const isRecent = existing !== undefined && (tail ?? 0n) - existing.lsn <= (reuseWithin ?? 0n);
+    for (let takesNew = !isRecent; ; takesNew = true) {
+      if (takesNew) await retry(clock, { ...RETRYING, signal }, () => cluster.snapshotPartition(id));
+      const snapshot = await retry(clock, RETRYING, () => describeNewest(source, id), wasPruned);
+      const isOld = (readSnapshotTime(snapshot) ?? begunAt) < begunAt;
+      if (!isOld || !(await guard.isStale(logId, snapshot))) return snapshot;
+      if (takesNew) throw staleSnapshotError(source.url, id, snapshot.lsn);
+    }
   });
   const total = sumBy(snapshots, (snapshot) => sumBy(snapshot.files, ({ bytes }) => bytes));
   return await withProgress(deps, { title: 'copying the snapshots', total, unit: 'bytes' }, (advance) =>

@@ -35,6 +35,7 @@ import {
   listAliveNodes,
   nodeSettings,
   type Query,
+  readNodeTime,
   readPartitions,
   readReplicas,
   readSequencers,
@@ -135,6 +136,10 @@ export class GrpcRestateCluster implements RestateCluster {
 
   identify(address: string): Promise<NodeIdent> {
     return readIdent(this.#client, normalAddress(address));
+  }
+
+  readTime(address: string): Promise<number | undefined> {
+    return readNodeTime(this.#client, normalAddress(address));
   }
 
   observeNode(address: string): Promise<NodeEvidence> {

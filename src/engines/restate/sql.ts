@@ -54,6 +54,11 @@ async function queryAt(
   return tableFromIPC(stream, { useBigInt: true }).toArray() as Row[];
 }
 
+export async function readNodeTime(client: RestateClient, address: string): Promise<number | undefined> {
+  const [row] = (await queryAt(client, address, 'SELECT CAST(now() AS BIGINT) AS nanos')) ?? [];
+  return typeof row?.nanos === 'bigint' ? Number(row.nanos / 1_000_000n) : undefined;
+}
+
 /** The nodes that the failure detector of the node at `address` does not consider dead. */
 export async function listAliveNodes(client: RestateClient, address: string): Promise<number[] | undefined> {
   const rows = await queryAt(client, address, 'SELECT * FROM nodes');

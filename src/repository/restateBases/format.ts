@@ -55,6 +55,10 @@ const baseSchema = z.strictObject({
   cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
   /** The time by which `end` had been read for every log. The base can restore this moment and later ones. */
   at: z.number().int().min(0),
+  /** The time before the first snapshot. If it is present, it and `at` are by the nodes' clocks, otherwise by the writer's. */
+  begunAt: z.number().int().min(0).exactOptional(),
+  /** The history of the record archive that the cluster was in before and after the base was taken. */
+  history: z.number().int().min(0).exactOptional(),
   logs: z.array(baseLogSchema),
   registers: z.record(z.string().min(1).max(512), registerSchema),
   writtenBy: z.string().max(256),

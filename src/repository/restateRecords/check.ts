@@ -1,13 +1,18 @@
-import { without } from '../../core/archive.ts';
 import { findExtent, type History } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
 import { KnownDamage } from '../checks/KnownDamage.ts';
-import { listed } from '../Repository.ts';
 import { type BaseRef, Bases, listChunks } from '../restateBases/Bases.ts';
 import type { ArchiveProblem } from './format.ts';
 import { HistoryReader } from './HistoryReader.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
+import {
+  type BaseTimes,
+  findHistoryEnd,
+  hasWriterTimes,
+  mayBeTakenDuring,
+  readBaseTimes,
+} from './moments.ts';
 import { RecordArchive } from './RecordArchive.ts';
 import {
   addRange,
@@ -15,7 +20,6 @@ import {
   continuesBase,
   findHolesAhead,
   type Hole,
-  isTakenDuring,
   type RestorableRange,
 } from './restorable.ts';
 
@@ -25,6 +29,8 @@ export interface CheckedArchive {
   readonly histories: readonly History[];
   /** The moments whose objects all exist, oldest first. */
   readonly restorable: readonly RestorableRange[];
+  /** The time up to which each history is complete, by the nodes' clocks. */
+  readonly ends: ReadonlyMap<number, number>;
   readonly problems: readonly ArchiveProblem[];
   /** The ranges of records that a base needs and that no chunk holds, by history. */
   readonly holes: ReadonlyMap<number, readonly Hole[]>;
@@ -35,11 +41,9 @@ export interface CheckedArchive {
   readonly incompleteBases: readonly BaseRef[];
 }
 
-type Outline = BaseOutline & { readonly chunks: readonly string[] };
+type Outline = BaseOutline & BaseTimes & { readonly chunks: readonly string[] };
 
 const PARALLEL_REQUESTS = 8;
-/** A restore also uses a register set that was taken this long after the moment. */
-const SET_LEAD_MS = 5_000;
 
 /**
  * Finds the restorable moments from listings and small documents. It downloads no snapshot file and no chunk of
@@ -93,7 +97,8 @@ export class ArchiveCheck {
     const ranges = checked.flatMap((one) => one.ranges ?? []);
     return {
       histories: checked.flatMap(({ history }) => history ?? []),
-      restorable: await this.#withoutDamagedSets(ranges, bases),
+      restorable: ranges,
+      ends: new Map(checked.flatMap(({ history, end }) => (history && end ? [[history.number, end]] : []))),
       problems: [...new Map(problems.map((problem) => [problem.key, problem])).values()],
       holes: new Map(
         checked.flatMap(({ history, holes = [] }) => (history ? [[history.number, holes]] : [])),
@@ -121,25 +126,36 @@ export class ArchiveCheck {
 
   async #checkHistory(loaded: LoadedHistory & { readonly history: History }, all: readonly BaseRef[]) {
     const { history } = loaded;
-    const refs = all.filter((ref) => isTakenDuring(ref, history));
+    const { refs, end } = await this.#listBases(history, all);
     const holes = refs.length === 0 ? [] : await this.#findHoles(loaded);
     const ranges: RestorableRange[] = [];
     const problems: ArchiveProblem[] = [];
     const needed = new Set<Hole>();
     let newestBase: CheckedArchive['newestBase'];
     for (const ref of refs) {
-      const isCovered = ranges.at(-1)?.until === history.completeUntil;
+      const isCovered = ranges.at(-1)?.until === end;
       if (isCovered && ref !== refs.at(-1) && !this.#checksEveryBase) continue;
       const base = await this.#read(ref);
       if (!('problem' in base) && !continuesBase(history, base)) continue;
       const own = await this.checkBase(ref);
       const ahead = 'problem' in base ? [] : findHolesAhead(base, holes);
-      if (own.length === 0) addRange(ranges, history, ref, ahead);
+      if (own.length === 0 && !('problem' in base)) addRange(ranges, { ...history, end }, base, ahead);
       for (const hole of ahead) needed.add(hole);
       newestBase = { ref, problems: [...own, ...ahead.map(({ problem }) => problem)] };
       problems.push(...newestBase.problems);
     }
-    return { ranges, problems, holes: [...needed], newestBase };
+    return { ranges, end, problems, holes: [...needed], newestBase };
+  }
+
+  /** Lists the bases that may belong to a history, oldest first. Keys of the first format may have a wrong order. */
+  async #listBases(history: History, all: readonly BaseRef[]): Promise<{ refs: BaseRef[]; end: number }> {
+    const refs = all.filter((ref) => mayBeTakenDuring(ref, history));
+    if (!hasWriterTimes(history, refs)) return { refs, end: findHistoryEnd(history, []) };
+    const read = await TaskPool.each(refs, PARALLEL_REQUESTS, (ref) => this.#read(ref));
+    const own = read.flatMap((base) => ('problem' in base || !continuesBase(history, base) ? [] : [base]));
+    const moments = new Map(own.map(({ id, moment }) => [id, moment]));
+    refs.sort((a, b) => (moments.get(a.id) ?? a.at) - (moments.get(b.id) ?? b.at));
+    return { refs, end: findHistoryEnd(history, own) };
   }
 
   async *#list(prefix: string): AsyncIterable<string> {
@@ -154,9 +170,8 @@ export class ArchiveCheck {
     if (known !== undefined) return known;
     const item = await this.#bases.read(ref);
     if ('problem' in item) return { key: ref.key, state: 'damaged', problem: item.problem };
-    const { id, at, logs } = item.base;
-    const spans = logs.map(({ logId, from, end }) => ({ logId, from, end }));
-    const outline = { id, at, logs: spans, chunks: listChunks(item.base) };
+    const spans = item.base.logs.map(({ logId, from, end }) => ({ logId, from, end }));
+    const outline = { ...readBaseTimes(item.base), logs: spans, chunks: listChunks(item.base) };
     this.#outlines.set(ref.key, outline);
     return outline;
   }
@@ -184,31 +199,6 @@ export class ArchiveCheck {
       });
     });
     return byLog.flat();
-  }
-
-  /** A moment needs the register set that was current then, unless a base was taken after that set. */
-  async #withoutDamagedSets(
-    ranges: RestorableRange[],
-    bases: readonly BaseRef[],
-  ): Promise<RestorableRange[]> {
-    const { repository, fingerprint } = this.#archive;
-    const prefix = `restate/${fingerprint}/sets/`;
-    const parseTime = (key: string): number => Number.parseInt(key.slice(prefix.length), 10);
-    const damaged = this.#damage.problems.filter(({ key }) => key.startsWith(prefix));
-    if (damaged.length === 0) return ranges;
-    const replacements = [...(await listed(repository, prefix, parseTime)), ...bases.map(({ at }) => at)];
-    const lost = damaged.map(({ key }) => {
-      const takenAt = parseTime(key);
-      const to = Math.min(Number.MAX_SAFE_INTEGER, ...replacements.filter((at) => at > takenAt));
-      return { from: BigInt(takenAt - SET_LEAD_MS), to: BigInt(to) };
-    });
-    return ranges.flatMap(({ history, from, until }) =>
-      without({ from: BigInt(from), to: BigInt(until + 1) }, lost).map((span) => ({
-        history,
-        from: Number(span.from),
-        until: Number(span.to) - 1,
-      })),
-    );
   }
 }
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { finished } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { createDeflateRaw, deflateRawSync, inflateRaw } from 'node:zlib';
+import { createDeflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toJson } from '../../core/codec/common.ts';
@@ -29,6 +29,8 @@ const count = z.number().int().min(0);
 
 const progressSchema = z.strictObject({
   completeUntil: count.exactOptional(),
+  clockEpoch: count.exactOptional(),
+  formerUntil: count.exactOptional(),
   followedAt: count.exactOptional(),
   stoppedAfter: count.exactOptional(),
   logs: z.array(
@@ -58,6 +60,7 @@ const checkpointSchema = z.strictObject({
     at: count,
     reason: z.enum(['first', 'gap', 'diverged']),
     gaps: z.array(z.strictObject({ logId: count, from: positionSchema, to: positionSchema })),
+    rolledBack: z.array(count).exactOptional(),
   }),
   progress: progressSchema,
   digest: digestSchema,
@@ -134,6 +137,7 @@ const LENGTH_BYTES = 4;
 const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
 /** Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread cost. */
 const INLINE_BYTES = 256 * 1024;
+const INLINE_DEFLATED_BYTES = 16 * 1024;
 const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
 
 /** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
@@ -176,7 +180,12 @@ export async function readRecordObject(
     return { ok: false, problem: 'It does not match its checksum.' };
   try {
     if (!MAGIC.equals(checked.subarray(0, MAGIC.length))) throw new RangeError('unknown format');
-    return parseContent(key, await promisify(inflateRaw)(checked.subarray(MAGIC.length), INFLATE));
+    const deflated = checked.subarray(MAGIC.length);
+    const content =
+      deflated.length < INLINE_DEFLATED_BYTES
+        ? inflateRawSync(deflated)
+        : await promisify(inflateRaw)(deflated, INFLATE);
+    return parseContent(key, content);
   } catch (cause) {
     throw new UnknownVersion(`read ${key}`, cause);
   }

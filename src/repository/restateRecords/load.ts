@@ -1,4 +1,4 @@
-import { ascending, grouped, largest, smallest } from '../../core/compare.ts';
+import { ascending, grouped, largest, omitUndefined, smallest } from '../../core/compare.ts';
 import { findExtent, type History, mergeProgress, type Progress } from '../../core/restate/history.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { listed, type Repository } from '../Repository.ts';
@@ -164,13 +164,15 @@ class Loader {
       reach.set(logId, continued.at(-1)?.to ?? compacted);
     }
     let progress = saved;
-    for (const { completeUntil, logs, ...following } of batches.flatMap((batch) => batch.progress ?? [])) {
+    for (const { completeUntil, clockEpoch, logs, ...following } of batches.flatMap(
+      (batch) => batch.progress ?? [],
+    )) {
       const held = logs.filter(({ logId, next }) => next <= (reach.get(logId) ?? 0n));
       const isComplete = completeUntil !== undefined && held.length === logs.length;
       progress = mergeProgress(progress, {
         ...following,
         logs: held,
-        ...(isComplete && { completeUntil }),
+        ...(isComplete && { completeUntil, ...omitUndefined({ clockEpoch }) }),
       });
     }
     for (const { logId, next } of claimed.logs) this.#reportHole(logId, reach.get(logId) ?? next, next);

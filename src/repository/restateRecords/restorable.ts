@@ -1,7 +1,7 @@
-import { decodeTime } from 'ulidx';
 import { findExtent, type History } from '../../core/restate/history.ts';
 import type { Base, BaseLog } from '../restateBases/format.ts';
 import type { ArchiveProblem } from './format.ts';
+import { type BaseTimes, isTakenDuring } from './moments.ts';
 
 /** The moments to which one history can restore the cluster, in milliseconds since 1970. Both ends are included. */
 export interface RestorableRange {
@@ -11,19 +11,8 @@ export interface RestorableRange {
 }
 
 /** The fields of a base that decide which archived records it needs. */
-export interface BaseOutline extends Pick<Base, 'id' | 'at'> {
+export interface BaseOutline extends Pick<Base, 'id' | 'at' | 'begunAt' | 'history'> {
   readonly logs: readonly Pick<BaseLog, 'logId' | 'from' | 'end'>[];
-}
-
-/**
- * Whether the whole base was taken while the cluster was verified to be in this history. A base that was begun earlier
- * may contain the effects of records that a recovery has since replaced.
- */
-export function isTakenDuring(
-  { id, at }: Pick<Base, 'id' | 'at'>,
-  { start, completeUntil = -1 }: History,
-): boolean {
-  return decodeTime(id) >= start.at && at <= completeUntil;
 }
 
 /** Whether the records of this history continue the base's snapshots. */
@@ -57,11 +46,11 @@ export function findHolesAhead(base: BaseOutline, holes: readonly Hole[]): Hole[
  */
 export function addRange(
   ranges: RestorableRange[],
-  history: History,
-  { at }: Pick<Base, 'at'>,
+  history: Pick<History, 'number'> & { readonly end: number },
+  { moment: at }: Pick<BaseTimes, 'moment'>,
   ahead: readonly Hole[],
 ): void {
-  const until = Math.min(history.completeUntil ?? 0, ...ahead.map(({ intactUntil }) => intactUntil));
+  const until = Math.min(history.end, ...ahead.map(({ intactUntil }) => intactUntil));
   if (until < at) return;
   const last = ranges.at(-1);
   if (last === undefined || last.until < at) ranges.push({ history: history.number, from: at, until });

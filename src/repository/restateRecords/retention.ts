@@ -3,6 +3,7 @@ import type { History } from '../../core/restate/history.ts';
 import type { BaseItem, BaseRef } from '../restateBases/Bases.ts';
 import type { Base } from '../restateBases/format.ts';
 import type { Floor } from './format.ts';
+import { findHistoryEnd, sortByMoment } from './moments.ts';
 import { continuesBase, type RestorableRange } from './restorable.ts';
 
 export interface RetentionInput {
@@ -38,7 +39,7 @@ const GRACE_MS = 10 * 60_000;
  */
 export function decideRetention(input: RetentionInput): Retention {
   const { histories, bases, points, keepFrom, now, isSuperseded = false } = input;
-  const intact = bases.flatMap((item) => ('base' in item ? [item.base] : []));
+  const intact = sortByMoment(bases.flatMap((item) => ('base' in item ? [item.base] : [])));
   const continued = new Map(
     histories.map((history) => [history, intact.filter((base) => continuesBase(history, base))]),
   );
@@ -51,20 +52,20 @@ export function decideRetention(input: RetentionInput): Retention {
   const expiredHistories: History[] = [];
   const ranges: RestorableRange[] = [];
   for (const [history, own] of continued) {
-    const endsAt = history.completeUntil ?? history.start.at;
+    const endsAt = findHistoryEnd(history, own) || history.start.at;
     const isNewest = history === newestRestorable || history === histories.at(-1);
     if (endsAt < keepFrom && (isSuperseded || !isNewest)) {
       expiredHistories.push(history);
       continue;
     }
     // The moment `keepFrom` itself is restored from the last usable base before it.
-    const earlier = own.filter(({ at }) => at <= keepFrom);
+    const earlier = own.filter(({ moment }) => moment <= keepFrom);
     const first = earlier.findLast(isUsable) ?? earlier.at(-1);
     const retained = own.slice(first === undefined ? 0 : own.indexOf(first));
     for (const { id } of retained) needed.add(id);
     if (retained[0] === undefined) continue;
     floors.set(history.number, findFloor(retained));
-    ranges.push({ history: history.number, from: retained[0].at, until: endsAt });
+    ranges.push({ history: history.number, from: retained[0].moment, until: endsAt });
   }
   const superseded = new Set([...continued.values()].flat().map(({ id }) => id));
   const isExpired = (item: BaseItem): boolean => {

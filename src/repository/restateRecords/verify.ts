@@ -5,6 +5,7 @@ import type { Base } from '../restateBases/format.ts';
 import { RestorePoints } from '../snapshots/restorePoints.ts';
 import { type ArchiveProblem, readCheckpoint } from './format.ts';
 import { ArchiveDamage, type HistoryReader } from './HistoryReader.ts';
+import { findHistoryEnd, sortByMoment } from './moments.ts';
 import type { RecordArchive } from './RecordArchive.ts';
 import { addRange, continuesBase, findHolesAhead, type RestorableRange } from './restorable.ts';
 
@@ -116,8 +117,9 @@ async function findIntactRanges(
     async (hole) => ({ ...hole, intactUntil: await findTimeBefore(reader, hole) }),
   );
   const ranges: RestorableRange[] = [];
-  for (const base of bases.filter((one) => continuesBase(history, one)))
-    addRange(ranges, history, base, findHolesAhead(base, holes));
+  const continued = sortByMoment(bases.filter((one) => continuesBase(history, one)));
+  const end = findHistoryEnd(history, continued);
+  for (const base of continued) addRange(ranges, { ...history, end }, base, findHolesAhead(base, holes));
   return ranges;
 }
 

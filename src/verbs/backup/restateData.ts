@@ -53,13 +53,17 @@ export async function backupRecords(
     const check = new ArchiveCheck(damage, archive.fingerprint, { checksEveryBase: true });
     await repairArchive(deps, intact, await check.runTwiceIfDamaged());
     base = await findUsableBase(intact, last.history);
-    if (base === undefined || base.at < deps.clock.now() - BASE_EVERY_MS)
-      base = await takeContinuedBase({ ...deps, repository: damage.intact }, deps.random.ulid(), async () => {
-        last = await archiveNow(deps);
-        records += last.records;
-        storedBytes += last.storedBytes;
-        return last.history;
-      });
+    if (base === undefined || Math.abs((last.history.completeUntil ?? 0) - base.at) > BASE_EVERY_MS)
+      base = await takeContinuedBase(
+        { ...deps, repository: damage.intact },
+        { id: deps.random.ulid(), history: last.history.number },
+        async (at) => {
+          last = await archiveNow({ ...deps, notBefore: at });
+          records += last.records;
+          storedBytes += last.storedBytes;
+          return last.history;
+        },
+      );
     if ((await findUsableBase(intact, last.history)) === undefined) {
       base = undefined;
       problem =

@@ -1,19 +1,19 @@
 import { z } from 'zod';
-import type { ClockReading } from '../../system/ports.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import type { RestateCluster } from '../../engines/restate/Cluster.ts';
+import { systemClock } from '../../system/machine.ts';
+import { type Clock, type ClockReading, MAX_SKEW_MS } from '../../system/ports.ts';
 
-/**
- * The protocol does not depend on clocks. Skew still matters, because operators compare logs and snapshots by time, and
- * S3 and certificate checks are strict about it.
- */
-const SKEW_MS = 5_000;
 /** S3 rejects requests from a client whose clock is off by more than this. */
 const REFUSED_MS = 15 * 60_000;
 
 /**
  * Reports clock skew. If all other clocks agree and this machine's differs, this machine's clock is reported as wrong.
+ * The protocol does not depend on this machine's clock, but operators choose a moment by it, and S3 and certificate
+ * checks are strict about it.
  */
 export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
-  const skewed = readings.filter(({ aheadMs }) => Math.abs(aheadMs) > SKEW_MS);
+  const skewed = readings.filter(({ aheadMs }) => Math.abs(aheadMs) > MAX_SKEW_MS);
   if (readings.length === 0) return [];
   if (skewed.length === 0) {
     const detail = `${readings.length} clocks agree with this machine's`;
@@ -21,7 +21,7 @@ export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
   }
   const all = readings.map(({ aheadMs }) => aheadMs).sort((a, b) => a - b);
   const middle = all[Math.floor(all.length / 2)] ?? 0;
-  const isOurs = all.length > 1 && all.every((one) => Math.abs(one - middle) <= SKEW_MS);
+  const isOurs = all.length > 1 && all.every((one) => Math.abs(one - middle) <= MAX_SKEW_MS);
   if (isOurs)
     return [{ check: 'Clock of this machine', state: 'warning', detail: oursText(all.length, -middle) }];
   return skewed.map(({ of, aheadMs }) => ({
@@ -29,6 +29,22 @@ export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
     state: 'warning',
     detail: `${apart(aheadMs)} this machine's`,
   }));
+}
+
+/** Reads the clocks of the Restate nodes at these addresses. Only nodes with the admin role report their time. */
+export async function readNodeClocks(
+  { cluster, clock = systemClock }: { readonly cluster: RestateCluster; readonly clock?: Clock },
+  addresses: readonly string[],
+): Promise<ClockReading[]> {
+  const readings = addresses.map(async (address) => {
+    const asked = clock.now();
+    const at = await ignorePortError(() => cluster.readTime(address));
+    // The node read its clock at some time during the call, so a slow reply is not evidence of skew.
+    return at === undefined
+      ? []
+      : [{ of: `node ${address}`, aheadMs: at - Math.min(Math.max(at, asked), clock.now()) }];
+  });
+  return (await Promise.all(readings)).flat();
 }
 
 function oursText(count: number, aheadMs: number): string {

@@ -13,7 +13,8 @@ import { assertTakesChains } from '../../engines/restate/extend.ts';
 import { cachedNodes } from '../../engines/restate/identity.ts';
 import { detectStoreKind } from '../../engines/restate/observe.ts';
 import type { SetBackups } from '../../repository/registerSets.ts';
-import type { DoctorCheck } from './clocks.ts';
+import type { Clock } from '../../system/ports.ts';
+import { clockChecks, type DoctorCheck, readNodeClocks } from './clocks.ts';
 import { checkNodeAccess } from './nodeAccess.ts';
 
 interface RestateDoctorRequest {
@@ -21,6 +22,7 @@ interface RestateDoctorRequest {
   readonly expected: ExpectedOwner;
   readonly backups?: SetBackups;
   readonly processControl: NodeControl;
+  readonly clock?: Clock;
 }
 
 /**
@@ -30,6 +32,7 @@ interface RestateDoctorRequest {
 export async function examineRestate(request: RestateDoctorRequest): Promise<DoctorCheck[]> {
   const nodes = await request.cluster.observe();
   const signs = await request.cluster.signsOfLife(nodes);
+  const answering = nodes.flatMap(({ address, answer }) => (answer.kind === 'answered' ? [address] : []));
   return [
     ...nodes.map((node) => ({
       ...(node.answer.kind === 'silent'
@@ -38,6 +41,7 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
       part: 'server' as const,
     })),
     ...checkVersions(nodes),
+    ...clockChecks(await readNodeClocks(request, answering)),
     await checkAdminApi(request),
     await checkStore(request),
     await checkBackups(request),

@@ -112,6 +112,7 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   SERVICES_MISSING: 'risk',
   ARCHIVE_GAP: 'note',
   ARCHIVE_BEHIND: 'risk',
+  LOG_ROLLED_BACK: 'note',
   ARCHIVE_DAMAGED: 'risk',
   ARCHIVE_WITHOUT_BASE: 'risk',
   SNAPSHOT_BROKEN: 'risk',

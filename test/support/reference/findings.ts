@@ -51,6 +51,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: a partition has fewer replicas that keep up with its log than the cluster asks for.',
   ARCHIVE_GAP:
     'Restate: records were trimmed or lost before the follower archived them, so a range of moments cannot be restored. It becomes `info` a day after a new base has closed the gap.',
+  LOG_ROLLED_BACK:
+    'Restate: a log no longer has records that were archived, because a volume was replaced by an older copy, or because of a restore or an accepted loss. The earlier moments can still be restored. It becomes `info` after a day.',
   ARCHIVE_BEHIND:
     'Restate: the record archive is more than a minute behind the cluster. Start `vlog-dr backup --follow --data`, or read its alarms. If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
   ARCHIVE_DAMAGED:

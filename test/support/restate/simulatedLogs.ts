@@ -60,6 +60,7 @@ export class SimulatedLogs {
       observe: () => Promise.all([1, 2, 3].map((id) => this.#observe(node(id).address))),
       observeNode: (address) => this.#observe(address),
       identify: async (address) => this.#ident(await this.#reach(address)),
+      readTime: (address) => this.#reach(address).then(() => this.now),
       copies: async (address, ids) => {
         await this.#reach(address);
         return ids.map((logletId) => {

@@ -107,6 +107,7 @@ export function standingCluster({
       if (answer?.kind !== 'answered') throw gone(address);
       return answer.ident;
     },
+    readTime: async () => Date.now(),
     signsOfLife: async () => signsOfLife,
     copies: async (address: string, ids: readonly bigint[]) =>
       ids.map((id) => {

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { findHistoryAt } from '../../../src/core/restate/history.ts';
 import type { HistoryWriter } from '../../../src/repository/restateRecords/HistoryWriter.ts';
 import { RecordArchive } from '../../../src/repository/restateRecords/RecordArchive.ts';
 import { encodeRun } from '../../../src/repository/restateRecords/runs.ts';
@@ -53,11 +52,10 @@ test('reads any range across chunks and batches', async () => {
   });
 });
 
-test('the summary agrees with a full read, and finds the history that covers a given time', async () => {
+test('the summary agrees with a full read', async () => {
   const { archive } = await setUp();
   const { histories, problems } = await archive.summarize();
   expect({ histories, problems }).toEqual({ histories: [(await archive.open(1)).history], problems: [] });
-  expect([36, 37].map((at) => findHistoryAt(histories, at)?.number)).toEqual([1, undefined]);
 });
 
 test('findLastLsn stops before the first record created after the given time, even if creation times are out of order', async () => {

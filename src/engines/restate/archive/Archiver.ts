@@ -16,12 +16,16 @@ import type { Clock, Random, Reporter } from '../../../system/ports.ts';
 import type { ExpectedOwner } from '../backup.ts';
 import type { RestateCluster } from '../Cluster.ts';
 import { LargeRecordLane } from '../fabric/LargeRecordLane.ts';
+import { ArchiveClock } from './ArchiveClock.ts';
 import { type ClusterView, ClusterWatch } from './ClusterWatch.ts';
 import { Compactor } from './Compactor.ts';
 import { emptyExtent, type LogStep, LogTailer } from './LogTailer.ts';
 
 export interface ArchiverDeps {
-  readonly cluster: Pick<RestateCluster, 'observe' | 'observeNode' | 'identify' | 'records' | 'copies'>;
+  readonly cluster: Pick<
+    RestateCluster,
+    'observe' | 'observeNode' | 'identify' | 'readTime' | 'records' | 'copies'
+  >;
   readonly repository: Repository;
   readonly expected: ExpectedOwner;
   readonly clock: Clock;
@@ -36,6 +40,8 @@ export interface Round {
   readonly isNewHistory: boolean;
   readonly records: number;
   readonly storedBytes: number;
+  /** Set if this round found the history complete up to this time, and stored that. */
+  readonly completeUntil?: number;
   /** Whether the next round should follow at once. */
   readonly hasMore: boolean;
   /** Why some logs cannot be read to their tails, as whole sentences. */
@@ -67,18 +73,23 @@ const MIN_LOG_BYTES = 64 * 1024;
 const LOGS_AT_A_TIME = 32;
 /** While the logs are idle, an empty batch is written this often, to show that the archive is still complete. */
 const HEARTBEAT_MS = 5_000;
+/** Two archivers may disagree about the nodes' time by less than this. */
+const SET_BACK_MS = 30_000;
 
 /**
  * Copies the committed records of all logs into the repository, one round at a time. It continues the newest history if
  * the cluster does, and begins a new one otherwise. Several archivers may run at once.
  */
 export class Archiver {
+  /** The time of the nodes, once a round has read it. */
+  readonly clock: ArchiveClock;
   readonly #deps: ArchiverDeps;
   readonly #isFollower: boolean;
   readonly #watch: ClusterWatch;
   #session: Session | undefined;
 
   constructor(deps: ArchiverDeps, { isFollower }: { readonly isFollower: boolean }) {
+    this.clock = new ArchiveClock(deps);
     this.#deps = deps;
     this.#isFollower = isFollower;
     this.#watch = new ClusterWatch(deps);
@@ -96,8 +107,10 @@ export class Archiver {
 
   /** Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again. */
   async runRound(): Promise<Round> {
-    const at = this.#deps.clock.now();
+    const began = this.clock.monotonic();
     const view = await this.#watch.poll();
+    await this.clock.refresh([...view.reachable.values()]);
+    const at = this.clock.timeAt(began);
     if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
     const session = this.#session;
     await session.compactor.makeRoom();
@@ -106,12 +119,14 @@ export class Archiver {
     if (reads.length < outcomes.length) return await this.#breakHistory(session, view, outcomes);
     const runs = reads.flatMap(({ run }) => run ?? []);
     const completeUntil = advanceTarget(session, at, reads);
-    const isIdle = this.#isFollower && at - session.appendedAt < HEARTBEAT_MS;
+    const isIdle = this.#isFollower && Math.abs(at - session.appendedAt) < HEARTBEAT_MS;
     let storedBytes = 0;
     if (runs.length > 0 || (completeUntil !== undefined && !isIdle)) {
+      const { history } = session.writer;
       storedBytes = await session.writer.append(runs, {
-        ...(completeUntil !== undefined && { completeUntil }),
-        ...(this.#isFollower && { followedAt: at }),
+        ...(completeUntil !== undefined && { completeUntil, ...chooseEpoch(history, at) }),
+        // This must ascend even if an earlier follower's clock was ahead, or the history would not count as followed.
+        ...(this.#isFollower && { followedAt: Math.max(at, (history.followedAt ?? 0) + 1) }),
         logs: reads.map(({ extent }) => extent),
       });
       session.appendedAt = completeUntil === undefined ? 0 : at;
@@ -121,6 +136,7 @@ export class Archiver {
       isNewHistory: false,
       records: runs.reduce((sum, { from, to }) => sum + Number(to - from), 0),
       storedBytes,
+      ...(storedBytes > 0 && completeUntil !== undefined && { completeUntil }),
       hasMore: reads.some(({ hasMore }) => hasMore),
       obstacles: reads.flatMap(({ extent, obstacle }) =>
         obstacle ? [`Log ${extent.logId}: ${obstacle}.`] : [],
@@ -194,13 +210,24 @@ export class Archiver {
     const logs = hasDiverged
       ? await this.#findOldest(view)
       : outcomes.map((outcome) => skipGap(view, outcome, completeUntil === undefined));
-    const found = hasDiverged
-      ? ({ reason: 'diverged', gaps: [] } as const)
-      : ({ reason: 'gap', gaps } as const);
+    const rolledBack = await this.#findRolledBack(view, outcomes);
+    const found: Omit<HistoryStart, 'at'> = hasDiverged
+      ? { reason: 'diverged', gaps: [], ...(rolledBack.length > 0 && { rolledBack }) }
+      : { reason: 'gap', gaps };
     // If the old history was never complete, nothing could be restored from it, so the new history inherits the reason
     // why it began.
-    const { reason, gaps: reported } = completeUntil === undefined && !hasDiverged ? start : found;
-    return await this.#begin(archive, view, { number: number + 1, reason, gaps: reported, logs });
+    const why = completeUntil === undefined && !hasDiverged ? start : found;
+    return await this.#begin(archive, view, { ...why, number: number + 1, logs });
+  }
+
+  /** A recovery that only moves records to other segments also ends a history, but it loses nothing. */
+  async #findRolledBack(view: ClusterView, outcomes: readonly Outcome[]): Promise<number[]> {
+    const diverged = outcomes.flatMap(({ kind, before }) => (kind === 'diverged' ? [before] : []));
+    const found = await TaskPool.each(diverged, LOGS_AT_A_TIME, async ({ logId, next, last }) => {
+      const record = await new LogTailer(this.#deps, logId).readOne(view, next - 1n);
+      return typeof record === 'object' && record.createdAt === last?.createdAt ? [] : [logId];
+    });
+    return found.flat();
   }
 
   /** Finds the first record of each log that can still be read. */
@@ -221,15 +248,15 @@ export class Archiver {
     view: ClusterView,
     { number, logs, ...why }: Omit<HistoryStart, 'at'> & Pick<History, 'number' | 'logs'>,
   ): Promise<Round> {
-    const { clock, random } = this.#deps;
-    const writer = await archive.begin({ number, start: { at: clock.now(), ...why }, logs }, random.ulid());
+    const start = { ...why, at: this.clock.now() };
+    const writer = await archive.begin({ number, start, clockEpoch: 1, logs }, this.#deps.random.ulid());
     if (writer === undefined) return await this.#attach(view);
     await this.close();
     return this.#use(archive, writer, true);
   }
 
   #use(archive: RecordArchive, writer: HistoryWriter, isNewHistory: boolean): Round {
-    const compactor = new Compactor(this.#deps, writer);
+    const compactor = new Compactor({ ...this.#deps, clock: this.clock }, writer);
     this.#session = { archive, writer, compactor, tailers: new Map(), appendedAt: 0 };
     return {
       history: writer.history,
@@ -252,6 +279,15 @@ function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boo
   const segments = view.logs.get(before.logId) ?? [];
   const skipsTo = isBacklog ? (lastReplicated(segments)?.base ?? 0n) : 0n;
   return emptyExtent(before.logId, segments, largest(step.resumesAt, skipsTo));
+}
+
+/** Begins a new epoch if the nodes' clocks were set back, so that the history does not claim to reach the future. */
+function chooseEpoch(
+  { clockEpoch, completeUntil = 0 }: History,
+  at: number,
+): Pick<History, 'clockEpoch' | 'formerUntil'> {
+  if (clockEpoch === undefined) return { clockEpoch: 1, formerUntil: completeUntil };
+  return { clockEpoch: clockEpoch + Number(completeUntil > at + SET_BACK_MS) };
 }
 
 /** Returns the newest time whose tails these reads have reached. */

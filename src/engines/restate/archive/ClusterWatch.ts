@@ -9,7 +9,7 @@ import {
   type Segment,
 } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
-import type { Clock } from '../../../system/ports.ts';
+import { type Clock, steadyClock } from '../../../system/ports.ts';
 import { normalAddress } from '../addresses.ts';
 import type { ExpectedOwner } from '../backup.ts';
 import type { RestateCluster } from '../Cluster.ts';
@@ -57,12 +57,12 @@ export class ClusterWatch {
   readonly #probes = new Map<string, Promise<void>>();
   readonly #versions = new Map<string, string>();
   #revision = 0;
-  #polledAt = 0;
+  #polledAt = -Infinity;
   #failure = 'no node has joined the cluster';
   #bug: { readonly error: unknown } | undefined;
 
   constructor(deps: WatchDeps) {
-    this.#deps = deps;
+    this.#deps = { ...deps, clock: steadyClock(deps.clock) };
   }
 
   /**

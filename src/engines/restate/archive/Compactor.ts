@@ -35,7 +35,7 @@ export class Compactor {
   async makeRoom(): Promise<void> {
     if (this.#bug !== undefined) throw this.#bug.error;
     const isFull = this.#writer.pendingBytes >= COMPACT_BYTES;
-    if (isFull || this.#deps.clock.now() - this.#checkedAt >= CHECK_EVERY_MS) this.#start();
+    if (isFull || Math.abs(this.#deps.clock.now() - this.#checkedAt) >= CHECK_EVERY_MS) this.#start();
     if (this.#writer.pendingBytes < MAX_PENDING_BYTES) return;
     await this.#compacting;
     if (this.#failure !== undefined) throw this.#failure;
@@ -70,7 +70,9 @@ export class Compactor {
     const now = this.#deps.clock.now();
     this.#checkedAt = now;
     if (await writer.adoptCheckpoints()) this.#isRequested = true;
-    const isOld = now - Math.max(writer.compactedUntil, this.#compactedAt) >= COMPACT_EVERY_MS;
+    const isOld = [writer.compactedUntil, this.#compactedAt].every(
+      (at) => Math.abs(now - at) >= COMPACT_EVERY_MS,
+    );
     if (!isOld && !this.#isRequested && writer.pendingBytes < COMPACT_BYTES) return;
     await writer.compact();
     this.#compactedAt = now;

@@ -120,6 +120,16 @@ export class LogTailer {
     };
   }
 
+  /** Reads one record. It is `none` if the log ends before it, and `trimmed` if it is gone for good. */
+  async readOne(
+    view: ClusterView,
+    lsn: bigint,
+  ): Promise<ArchivedRecord | 'none' | 'trimmed' | 'unreachable'> {
+    const step = await this.readOn(view, { logId: this.#logId, from: lsn, next: lsn }, 1);
+    if (step.kind !== 'read') return step.kind === 'gap' ? 'trimmed' : 'none';
+    return step.records[0] ?? (step.tail === lsn ? 'none' : 'unreachable');
+  }
+
   /**
    * Finds an LSN below which every record is committed. The tail of a sealed loglet counts only once the chain states
    * it, because a seal that loses the race for the chain may have raised the tail on the log-servers.

@@ -1,6 +1,7 @@
 import { PortError } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { steadyClock } from '../../../system/ports.ts';
 import { Archiver, type ArchiverDeps } from './Archiver.ts';
 
 export interface ArchivedNow {
@@ -17,29 +18,32 @@ const PATIENCE_MS = 30_000;
 const RETRY_MS = 200;
 
 /**
- * Archives every record that was committed before this call. It is safe while a follower runs. Throws `PortError` if a
+ * Archives every record that was committed before this call, or before `notBefore` by the nodes' clocks. It is safe while a follower runs. Throws `PortError` if a
  * log cannot be read to its tail; the records that were archived until then remain.
  */
 export async function archiveNow(
-  deps: ArchiverDeps & { readonly signal?: AbortSignal | undefined },
+  deps: ArchiverDeps & { readonly signal?: AbortSignal | undefined; readonly notBefore?: number },
   onProgress: (records: number) => void = () => {},
 ): Promise<ArchivedNow> {
-  const { clock, signal } = deps;
+  const { signal } = deps;
+  const clock = steadyClock(deps.clock);
   const archiver = new Archiver(deps, { isFollower: false });
   const total = { isNewHistory: false, records: 0, storedBytes: 0 };
-  const began = clock.now();
-  let progressedAt = began;
+  let progressedAt = clock.now();
+  let calledAt: number | undefined;
   try {
     for (;;) {
       signal?.throwIfAborted();
-      const { history, isNewHistory, records, storedBytes, hasMore, obstacles } = await archiver.runRound();
+      const round = await archiver.runRound();
+      const { history, isNewHistory, records, storedBytes, hasMore, obstacles } = round;
+      // The history must also claim this time, so that a restore to the moment of this call is accepted.
+      calledAt ??= Math.max(archiver.clock.now(), deps.notBefore ?? 0);
       total.isNewHistory ||= isNewHistory;
       total.records += records;
       total.storedBytes += storedBytes;
       onProgress(total.records);
       const { archive } = archiver;
-      // Trust `completeUntil` only if this call wrote it, because another writer's clock may be ahead.
-      const isComplete = storedBytes > 0 && obstacles.length === 0 && (history.completeUntil ?? -1) >= began;
+      const isComplete = obstacles.length === 0 && (round.completeUntil ?? -1) >= calledAt;
       if (isComplete && archive !== undefined) return { ...total, archive, history };
       if (hasMore && records > 0) progressedAt = clock.now();
       if (clock.now() - progressedAt > PATIENCE_MS)

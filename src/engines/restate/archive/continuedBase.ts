@@ -1,11 +1,13 @@
 import { DrError } from '../../../core/errors.ts';
 import { findExtent, type History } from '../../../core/restate/history.ts';
 import type { Base } from '../../../repository/restateBases/format.ts';
-import { continuesBase, isTakenDuring } from '../../../repository/restateRecords/restorable.ts';
+import { isTakenDuring } from '../../../repository/restateRecords/moments.ts';
+import { continuesBase } from '../../../repository/restateRecords/restorable.ts';
 import { type BaseDeps, takeBase } from '../base.ts';
+import { RollbackGuard } from './rollbacks.ts';
 
 /**
- * Takes a base, and writes it only if the record archive continues it. `awaitArchive` returns the current history once
+ * Takes a base, and writes it only if the record archive is still in the history `number` afterwards, and continues it. `awaitArchive` returns the current history once
  * that history is complete up to the given time.
  *
  * A base must not be written before the archive has caught up with it. Otherwise a recovery could end a log between the
@@ -14,12 +16,16 @@ import { type BaseDeps, takeBase } from '../base.ts';
  */
 export async function takeContinuedBase(
   deps: BaseDeps,
-  id: string,
+  { id, history: number }: { readonly id: string; readonly history: number },
   awaitArchive: (at: number) => Promise<History | undefined>,
 ): Promise<Base> {
-  return await takeBase(deps, id, async (base) => {
-    const history = await awaitArchive(base.at);
-    if (history === undefined || !continuesBase(history, base)) throw explainMismatch(base, history);
+  return await takeBase({ ...deps, history: number }, id, async (base) => {
+    const isIntact = await new RollbackGuard(deps).keepsEnds(base.logs, async () => {
+      const history = await awaitArchive(base.at);
+      if (history === undefined || !continuesBase(history, base)) throw explainMismatch(base, history);
+    });
+    if (!isIntact)
+      throw new DrError('E_BAD_DATA', { message: 'A log went back in time while the base was being taken.' });
   });
 }
 

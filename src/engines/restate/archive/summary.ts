@@ -21,7 +21,7 @@ export const archiveProblemSchema = z.object({
   records: logRangeSchema.exactOptional(),
 });
 
-/** The record archive of a Restate cluster, as commands print it. Times are in milliseconds since 1970. */
+/** The record archive of a Restate cluster, as commands print it. Times are in milliseconds since 1970, by the nodes' clocks. */
 export const archiveReportSchema = z.object({
   /** Oldest first. A new history begins after a gap, and after a recovery that reuses LSNs. */
   histories: z.array(
@@ -31,6 +31,8 @@ export const archiveReportSchema = z.object({
       reason: z.enum(['first', 'gap', 'diverged']),
       /** The records before this history that could not be archived. */
       gaps: z.array(logRangeSchema),
+      /** The logs that had lost archived records when this history began. */
+      rolledBack: z.array(z.string()),
       /** All records that were committed before this time are archived. `null` until the follower has caught up. */
       completeUntil: z.number().nullable(),
       /** Whether `backup --follow --data` has written to this history, and was not stopped permanently since. */
@@ -70,11 +72,18 @@ export function describeGaps(gaps: readonly LogRange[]): string {
   return `Records ${named.join(', ')}${more} were trimmed or lost before they were archived.`;
 }
 
+export function describeRollback(logIds: readonly (number | string)[]): string {
+  const named = logIds.slice(0, MOST_GAPS_NAMED).join(', ');
+  const more = logIds.length > MOST_GAPS_NAMED ? ` and ${logIds.length - MOST_GAPS_NAMED} more` : '';
+  const logs = logIds.length === 1 ? `Log ${named} has` : `Logs ${named}${more} have`;
+  return `${logs} gone back in time: the cluster no longer has records that it had acknowledged. Unless you restored it or accepted a loss, a volume was replaced by an older copy.`;
+}
+
 /** Describes the archive from listings, without downloading its chunks. Returns `undefined` if nothing was ever archived. */
 export async function describeArchive(archive: RecordArchive): Promise<ArchiveReport | undefined> {
   const { repository, fingerprint } = archive;
   const check = new ArchiveCheck(await KnownDamage.read(repository, fingerprint), fingerprint);
-  const { histories, problems, restorable } = await check.runTwiceIfDamaged();
+  const { histories, problems, restorable, ends } = await check.runTwiceIfDamaged();
   if (histories.length === 0 && problems.length === 0) return undefined;
   return {
     histories: histories.map(({ number, start, ...progress }) => ({
@@ -82,7 +91,8 @@ export async function describeArchive(archive: RecordArchive): Promise<ArchiveRe
       startedAt: start.at,
       reason: start.reason,
       gaps: start.gaps.map(toLogRange),
-      completeUntil: progress.completeUntil ?? null,
+      rolledBack: (start.rolledBack ?? []).map(String),
+      completeUntil: ends.get(number) ?? null,
       isFollowed: isFollowed(progress, histories),
       logs: progress.logs.map(({ logId, from, next }) => toLogRange({ logId, from, to: next })),
     })),

@@ -1,8 +1,14 @@
 import { isInvocationId } from '../../../core/restate/invocationId.ts';
 import type { NamedInvocation, RecordContent } from '../../../core/restate/records.ts';
-import type { Value } from '../../../core/restate/values.ts';
+import { RULES, SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message } from './bilrost.ts';
 import { decodeValue, recordIn } from './flexbuffers.ts';
+import {
+  COMPRESSED_BILROST,
+  toCompressedSchemaRegister,
+  toRulesRegister,
+  toSchemaRegister,
+} from './services.ts';
 
 /**
  * The first byte of a record names its format. Restate 1.7 writes the whole envelope as FlexBuffers. Restate 1.8 writes a bilrost
@@ -11,7 +17,15 @@ import { decodeValue, recordIn } from './flexbuffers.ts';
 export const CODEC = { flexbuffers: 2, bilrost: 6, headerAndCommand: 7 } as const;
 
 /** The numbers of commands in a header. */
-export const COMMAND = { terminate: 5, truncateOutbox: 9, proxyThrough: 10, attach: 11 } as const;
+export const COMMAND = {
+  terminate: 5,
+  truncateOutbox: 9,
+  proxyThrough: 10,
+  attach: 11,
+  invokerEffect: 14,
+  upsertSchema: 20,
+  upsertRules: 21,
+} as const;
 
 /** Returns `undefined` for a record that is damaged or in an unknown format. */
 export function decodeRecord(body: Uint8Array): RecordContent | undefined {
@@ -33,10 +47,14 @@ function decodeFlexbufferEnvelope(body: Uint8Array): RecordContent | undefined {
   const sender = valueAt(dedup, 'producer_id', 'Partition');
   const sequenceNumber = valueAt(dedup, 'sequence_number', 'Sn');
   const sentUpTo = valueAt(command, 'TruncateOutbox');
+  const { UpsertSchema: schema, UpsertRuleBook: rules, InvokerEffect: effect } = recordIn(command);
   const isMessage = typeof sender === 'bigint' && typeof sequenceNumber === 'bigint';
   return {
     ...(isMessage && { message: { sender: Number(sender), sequenceNumber } }),
     ...(typeof sentUpTo === 'bigint' && { sentUpTo }),
+    ...(schema !== undefined && { register: { key: SCHEMA, value: toSchemaRegister(schema) } }),
+    ...(rules !== undefined && decodeRules(valueAt(rules, 'command'))),
+    ...decodeEffect(effect),
     invocations: findInvocations(Object.values(recordIn(command))[0]),
   };
 }
@@ -52,12 +70,31 @@ function decodeHeaderEnvelope(body: Uint8Array): RecordContent {
   const from = dedup.has(FROM_PARTITION) ? dedup.message(FROM_PARTITION) : undefined;
   const decoded =
     codec === CODEC.flexbuffers ? decodeValue(Buffer.concat([Uint8Array.of(codec), payload])) : undefined;
+  const value = decoded?.ok === true ? decoded.value : undefined;
+  const decodeSchema = () =>
+    codec === COMPRESSED_BILROST ? toCompressedSchemaRegister(payload) : toSchemaRegister(value);
   const isTruncation = command === COMMAND.truncateOutbox && codec === CODEC.bilrost;
   return {
     ...(from && { message: { sender: Number(from.number(0)), sequenceNumber: from.number(1) } }),
     ...(isTruncation && { sentUpTo: new Message(payload).number(1) }),
-    invocations: decoded?.ok === true ? findInvocations(decoded.value) : [],
+    ...(command === COMMAND.upsertSchema && { register: { key: SCHEMA, value: decodeSchema() } }),
+    ...(command === COMMAND.upsertRules && decodeRules(codec === CODEC.bilrost ? payload : undefined)),
+    ...(command === COMMAND.invokerEffect && decodeEffect(value)),
+    invocations: findInvocations(value),
   };
+}
+
+function decodeRules(command: Value | undefined): Pick<RecordContent, 'register'> {
+  if (!(command instanceof Uint8Array)) throw new RangeError('the rules are in an unknown format');
+  return { register: { key: RULES, value: toRulesRegister(command) } };
+}
+
+function decodeEffect(effect: Value | undefined): Pick<RecordContent, 'pin' | 'ended'> {
+  const { invocation_id: invocation, kind } = recordIn(effect);
+  if (typeof invocation !== 'string') return {};
+  const deployment = valueAt(kind, 'PinnedDeployment', 'deployment_id');
+  if (typeof deployment === 'string') return { pin: { invocation, deployment } };
+  return kind === 'End' || valueAt(kind, 'Failed') !== undefined ? { ended: invocation } : {};
 }
 
 /** Searches the whole command, so that each of the many kinds of command does not need its own reader. */

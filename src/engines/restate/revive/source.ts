@@ -1,7 +1,8 @@
-import { sumBy } from '../../../core/compare.ts';
+import { largest, sumBy } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { RecordRef } from '../../../core/restate/services.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
 import { type BaseRef, type Bases, listChunks } from '../../../repository/restateBases/Bases.ts';
@@ -10,6 +11,7 @@ import { ArchiveDamage, type HistoryReader } from '../../../repository/restateRe
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
+import { decodeRecord } from '../format/envelope.ts';
 import { readCopiedRecords } from '../pointRecords.ts';
 
 /** The data from which a cluster is restored: a base, and the history of the archive that continues it. */
@@ -51,14 +53,17 @@ export async function readBase(bases: Bases, ref: BaseRef): Promise<Base> {
   throw new DrError('E_BAD_DATA', { message, context: { key } });
 }
 
-/** Yields the records of a log from the base's snapshot up to `end`, which must not be below the base's own end. */
+/** Yields the records of a log from `start` up to `end`, which must not be below the base's own end. */
 export async function* readRecords(
   { bases, base, archive }: Source,
   log: BaseLog,
   end: bigint,
+  start = log.from,
 ): AsyncIterable<readonly ArchivedRecord[]> {
-  yield* readCopiedRecords(bases, log);
-  const from = log.records === undefined ? log.from : log.end;
+  const own = log.records?.filter(({ to }) => to > start) ?? [];
+  for await (const records of readCopiedRecords(bases, { ...log, records: own }))
+    yield records.filter(({ lsn }) => lsn >= start);
+  const from = log.records === undefined ? start : largest(start, log.end);
   if (from >= end) return;
   if (archive !== undefined) return yield* archive.read(log.logId, { from, to: end });
   const { key } = bases.refOf(base);
@@ -66,6 +71,18 @@ export async function* readRecords(
     message: `${key} cannot be used. The record archive does not cover the time at which it was taken.`,
     context: { key },
   });
+}
+
+/** Reads one record from the base or from the archive. It may be older than the base's snapshot. */
+export async function readRecord(
+  source: Source,
+  log: BaseLog,
+  lsn: bigint,
+): Promise<ArchivedRecord | undefined> {
+  const { records: _, ...inArchive } = log;
+  for await (const [record] of readRecords(source, lsn < log.from ? inArchive : log, lsn + 1n, lsn))
+    return record;
+  return undefined;
 }
 
 export function countSnapshotBytes(base: Pick<Base, 'logs'>): number {
@@ -114,24 +131,32 @@ export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterS
   );
 }
 
-/** The follower sees a new deployment a moment after Restate does, and invocations may be pinned to it by then. */
-const FOLLOWER_DELAY_MS = 5_000;
-
-/** Finds the backup of the registers that has the deployments of this moment, if it is newer than the base. */
-export async function findLaterRegisters(
-  backups: SetBackups,
-  base: Base,
-  at: number,
-): Promise<{ readonly key: string; readonly takenAt: number } | undefined> {
-  if (at <= base.at) return undefined;
-  const refs = await backups.list(BigInt(base.cluster.fingerprint));
-  return refs.findLast(({ takenAt }) => base.at < takenAt && takenAt <= at + FOLLOWER_DELAY_MS);
+/** Returns the base's registers, with the deployments and rules that these records contain. */
+export async function readRegistersAt(source: Source, records: readonly RecordRef[]): Promise<RegisterSet> {
+  const { bases, base } = source;
+  const registers = new Map(listRegisters(base));
+  for (const { logId, lsn } of records) {
+    const log = base.logs.find((one) => one.logId === logId);
+    const record = log && (await readRecord(source, log, lsn));
+    const register = record && decodeRecord(record.body)?.register;
+    if (register === undefined)
+      throw new DrError('E_BAD_DATA', {
+        message: `Record ${lsn} of log ${logId} does not contain the deployments or the rules that the plan expects.`,
+        hint: 'Plan again.',
+        context: { key: bases.refOf(base).key },
+      });
+    registers.set(register.key, register.value);
+  }
+  return registers;
 }
 
-/** Returns the base's registers, with the deployments and rules of a later backup if one is named. */
-export async function readRegistersAt(backups: SetBackups, base: Base, key?: string): Promise<RegisterSet> {
+/** For a plan of an earlier release, which names a backup of the registers instead of records. */
+export async function readRegistersFromBackup(
+  backups: SetBackups,
+  base: Base,
+  key: string,
+): Promise<RegisterSet> {
   const registers = new Map(listRegisters(base));
-  if (key === undefined) return registers;
   const ref = (await backups.list(BigInt(base.cluster.fingerprint))).find((one) => one.key === key);
   const item = ref === undefined ? { problem: 'It is missing.' } : await backups.read(ref);
   if ('problem' in item)

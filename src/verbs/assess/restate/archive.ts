@@ -2,10 +2,15 @@ import { durationText, momentText } from '../../../cli/text.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { FindingCode } from '../../../core/findings/finding.ts';
-import { describeArchive, describeGaps, MAX_LAG_MS } from '../../../engines/restate/archive/summary.ts';
+import {
+  describeArchive,
+  describeGaps,
+  describeRollback,
+  MAX_LAG_MS,
+} from '../../../engines/restate/archive/summary.ts';
+import { ClusterClock, type ClusterClockDeps } from '../../../engines/restate/ClusterClock.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
-import type { Clock } from '../../../system/ports.ts';
 import type { Assessment } from '../result.ts';
 import { findUnrestorable } from '../testRestore.ts';
 import type { Checks, Found, RestateState } from './state.ts';
@@ -22,12 +27,16 @@ const BACK_UP = nextCommand('backup', '--data');
 export async function assessArchive(
   repository: Repository | undefined,
   fingerprint: bigint | undefined,
-  clock: Clock,
+  deps: ClusterClockDeps & { readonly addresses: readonly string[] },
 ): Promise<Pick<Assessment, 'archive'>> {
   if (repository === undefined || fingerprint === undefined) return {};
-  const askedAt = clock.now();
+  const clock = new ClusterClock(deps);
+  const began = clock.monotonic();
   const report = await ignorePortError(() => describeArchive(new RecordArchive(repository, fingerprint)));
   if (report === undefined) return {};
+  // The archive is dated by the nodes' clocks. This machine's clock is used only if no node answers.
+  await ignorePortError(() => clock.read(deps.addresses));
+  const askedAt = clock.now() - Math.round(clock.monotonic() - began);
   const completeUntil = Math.max(...report.histories.map((one) => one.completeUntil ?? 0), 0);
   const since = completeUntil || (report.histories[0]?.startedAt ?? askedAt);
   return {
@@ -66,6 +75,20 @@ export const ARCHIVE_CHECKS: Checks = {
     return {
       message: `${describeGaps(broken.gaps)} No moment ${since} ${momentText(resumed.from)} can be restored. Later moments can.`,
       ...(archive.checkedAt - resumed.from > GAP_CRITICAL_MS && { severity: 'info' }),
+    };
+  },
+
+  LOG_ROLLED_BACK: ({ archive }) => {
+    const history = archive?.histories.findLast(({ rolledBack }) => rolledBack.length > 0);
+    if (archive === undefined || history === undefined) return undefined;
+    const lost = archive.restorable.findLast((range) => range.history < history.number);
+    const remedy =
+      lost === undefined
+        ? 'No moment from before that can be restored.'
+        : `The archive still has them: \`vlog-dr restore --to ${new Date(lost.until).toISOString()}\` restores that moment onto empty nodes, without the work since.`;
+    return {
+      message: `${describeRollback(history.rolledBack)} This was noticed at ${momentText(history.startedAt)}. ${remedy}`,
+      ...(archive.checkedAt - history.startedAt > GAP_CRITICAL_MS && { severity: 'info' }),
     };
   },
 

@@ -108,6 +108,9 @@ async function assessOnce(
     deps.cluster.settings(),
   ]);
   const { evidence, store } = observation;
+  const answering = observation.nodes.flatMap(({ address, answer }) =>
+    answer.kind === 'answered' ? [address] : [],
+  );
   const rebuilt = rebuildSet(evidence);
   const saved = await assessBackup(deps.backups, rebuilt.identity, store.registers, clock.now());
   const { lastVersion, behind, ageSeconds, last = null } = saved;
@@ -134,11 +137,11 @@ async function assessOnce(
     logs,
     partitions: assessPartitions(observation, rebuilt, copyInfo),
     // The archive is read after the logs, so that a trim during the assessment does not look like a gap.
-    ...(await assessArchive(
-      deps.backups?.repository,
-      rebuilt.identity?.fingerprint ?? deps.fingerprint,
+    ...(await assessArchive(deps.backups?.repository, rebuilt.identity?.fingerprint ?? deps.fingerprint, {
+      cluster: deps.cluster,
       clock,
-    )),
+      addresses: answering,
+    })),
   };
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;
   const checked = runChecks({

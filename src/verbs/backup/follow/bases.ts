@@ -23,7 +23,7 @@ interface PrunerDeps {
 }
 
 interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps {
-  readonly records: Pick<RecordFollower, 'archive' | 'status' | 'requestHeartbeat'>;
+  readonly records: Pick<RecordFollower, 'archive' | 'clock' | 'status' | 'requestHeartbeat'>;
   readonly random: Pick<Random, 'ulid'>;
   readonly reporter: Pick<Reporter, 'stage' | 'warn'>;
   readonly alarms: Alarms;
@@ -53,9 +53,10 @@ export class BaseKeeper {
   #keepMs = Infinity;
 
   constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
-    this.#deps = deps;
+    // Bases are due, and expire, by the nodes' clocks.
+    this.#deps = { ...deps, clock: deps.records.clock };
     this.#schedule = schedule;
-    this.#pruner = new Pruner(deps);
+    this.#pruner = new Pruner(this.#deps);
   }
 
   get newest(): Pick<BaseRef, 'id' | 'at'> | undefined {
@@ -107,8 +108,10 @@ export class BaseKeeper {
     );
     if (known !== undefined) this.#newest = { history: history.number, id: known.id, at: known.at };
     const base = this.#isDue(history)
-      ? await takeContinuedBase({ ...this.#deps, signal }, random.ulid(), (at) =>
-          this.#awaitArchive(at, signal),
+      ? await takeContinuedBase(
+          { ...this.#deps, signal },
+          { id: random.ulid(), history: history.number },
+          (at) => this.#awaitArchive(at, signal),
         )
       : undefined;
     if (base !== undefined) this.#newest = { history: history.number, id: base.id, at: base.at };
@@ -125,7 +128,9 @@ export class BaseKeeper {
   #isDue({ number }: History): boolean {
     const newest = this.#newest;
     if (this.#mustReplace) return true;
-    return newest?.history !== number || this.#deps.clock.now() >= newest.at + this.#schedule.everyMs;
+    return (
+      newest?.history !== number || Math.abs(this.#deps.clock.now() - newest.at) >= this.#schedule.everyMs
+    );
   }
 
   async #awaitArchive(at: number, signal: AbortSignal): Promise<History | undefined> {

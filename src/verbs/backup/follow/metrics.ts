@@ -143,9 +143,11 @@ function listTestMetrics(status: NonNullable<FollowStatus['testRestore']>, now: 
   );
 }
 
-function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, now: number): Metric[] {
-  const { history, completeUntil, records, storedBytes, gaps, failures, baseAt } = status;
+function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, ownTime: number): Metric[] {
+  const { history, completeUntil, records, storedBytes, gaps, failures, baseAt, skewMs } = status;
+  const now = ownTime - skewMs;
   return listOf(
+    one('clock_skew_seconds', "How far this machine's clock is ahead of the nodes' clocks.", skewMs / 1000),
     one(
       'archive_lag_seconds',
       'Time since the record archive was last complete. It stays below 6 while the logs are idle.',

@@ -2,8 +2,14 @@ import { durationText } from '../../../cli/text.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
 import { Archiver, type ArchiverDeps, type Round } from '../../../engines/restate/archive/Archiver.ts';
-import { describeGaps, MAX_LAG_MS, toLogRange } from '../../../engines/restate/archive/summary.ts';
+import {
+  describeGaps,
+  describeRollback,
+  MAX_LAG_MS,
+  toLogRange,
+} from '../../../engines/restate/archive/summary.ts';
 import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
 import type { Alarms } from './log.ts';
 import { RoundPacer } from './RoundPacer.ts';
 import { type FollowEvent, rest } from './status.ts';
@@ -18,6 +24,8 @@ export interface RecordsStatus {
   readonly storedBytes: number;
   readonly gaps: number;
   readonly failures: number;
+  /** How far this machine's clock is ahead of the nodes' clocks, by which all times here are. */
+  readonly skewMs: number;
 }
 
 interface RecordFollowerDeps extends ArchiverDeps {
@@ -28,23 +36,35 @@ interface RecordFollowerDeps extends ArchiverDeps {
 const RETRY_MS = 1_000;
 /** A shorter failure, such as the restart of a single node, raises no alarm. */
 const ALARM_AFTER_MS = 10_000;
+/** Nothing undoes a rollback, so its alarm stands only long enough for monitoring to see it. */
+const ROLLBACK_ALARM_MS = 15 * 60_000;
 
 /** Archives the committed records of all logs until it is told to stop. */
 export class RecordFollower {
   readonly #deps: RecordFollowerDeps;
   readonly #archiver: Archiver;
-  #status: RecordsStatus;
+  readonly #startedAt: number;
+  #status: Omit<RecordsStatus, 'completeUntil' | 'skewMs'> & { readonly completeUntil?: number | undefined };
+  #rolledBackAt = -Infinity;
   #failingSince: number | undefined;
   #obstacles: readonly string[] = [];
 
   constructor(deps: RecordFollowerDeps) {
-    this.#deps = deps;
+    this.#deps = { ...deps, clock: steadyClock(deps.clock) };
     this.#archiver = new Archiver(deps, { isFollower: true });
-    this.#status = { completeUntil: deps.clock.now(), records: 0, storedBytes: 0, gaps: 0, failures: 0 };
+    this.#startedAt = this.#deps.clock.now();
+    this.#status = { records: 0, storedBytes: 0, gaps: 0, failures: 0 };
   }
 
   get status(): RecordsStatus {
-    return this.#status;
+    const { clock } = this.#archiver;
+    const { completeUntil = clock.now() - (clock.monotonic() - this.#startedAt) } = this.#status;
+    return { ...this.#status, completeUntil, skewMs: clock.skewMs };
+  }
+
+  /** The time by the nodes' clocks. */
+  get clock(): Clock {
+    return this.#archiver.clock;
   }
 
   get archive(): RecordArchive | undefined {
@@ -82,13 +102,17 @@ export class RecordFollower {
     await this.#archiver.close();
   }
 
-  /** Raises or clears the alarm about lag. It is called from outside, because a round may hang in a request. */
+  /** Raises or clears the alarms that depend on time. It is called from outside, because a round may hang in a request. */
   checkLag(): void {
     const { alarms, clock } = this.#deps;
-    const lagMs = clock.now() - this.#status.completeUntil;
+    const { completeUntil, skewMs } = this.status;
+    const lagMs = this.clock.now() - completeUntil;
     const message = [`The record archive is ${durationText(lagMs)} behind the cluster.`, ...this.#obstacles];
     if (lagMs > MAX_LAG_MS) alarms.raise('archiveBehind', null, message.join(' '));
     else alarms.clear(null, 'archiveBehind');
+    if (Math.abs(skewMs) > MAX_SKEW_MS) alarms.raise('clockSkew', null, describeSkew(skewMs));
+    else if (Math.abs(skewMs) < MAX_SKEW_MS / 2) alarms.clear(null, 'clockSkew');
+    if (clock.now() - this.#rolledBackAt > ROLLBACK_ALARM_MS) alarms.clear(null, 'rolledBack');
   }
 
   async #runRound(): Promise<Round | undefined> {
@@ -112,7 +136,7 @@ export class RecordFollower {
 
   #account({ history, isNewHistory, records, storedBytes, obstacles }: Round): void {
     const before = this.#status;
-    const { number, start, completeUntil } = history;
+    const { number, start, completeUntil, clockEpoch } = history;
     const isOther = number !== before.history?.number;
     // Report a history's gaps only if this follower saw the history begin, or if the history was never complete. A
     // history that never became complete passes its gaps on to the next one, so they must not be reported twice.
@@ -123,7 +147,8 @@ export class RecordFollower {
     this.#obstacles = obstacles;
     this.#status = {
       history,
-      completeUntil: completeUntil ?? before.completeUntil,
+      // A time without an epoch is by the clock of an earlier follower.
+      completeUntil: (clockEpoch && completeUntil) ?? before.completeUntil,
       records: before.records + records,
       storedBytes: before.storedBytes + storedBytes,
       gaps: before.gaps + gaps.length,
@@ -139,5 +164,16 @@ export class RecordFollower {
       gaps: start.gaps.map(toLogRange),
     });
     if (gaps.length > 0) alarms.raise('archiveGap', null, describeGaps(gaps.map(toLogRange)));
+    // Another writer may have noticed the rollback just before this follower started.
+    const isRecent = this.clock.now() - start.at < ROLLBACK_ALARM_MS;
+    if (start.rolledBack === undefined || !(isNews || isRecent)) return;
+    this.#rolledBackAt = this.#deps.clock.now();
+    const advice = 'Run `vlog-dr assess` to see which moment still has those records.';
+    alarms.raise('rolledBack', null, `${describeRollback(start.rolledBack)} ${advice}`);
   }
+}
+
+function describeSkew(skewMs: number): string {
+  const apart = `${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+  return `This machine's clock is ${apart} the nodes' clocks. Backups are not affected, because they use the nodes' time. Correct the clock that is wrong.`;
 }

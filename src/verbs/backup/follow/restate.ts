@@ -21,6 +21,9 @@ interface FollowSetsDeps extends SetBackupDeps {
 /** The interval for the registers that no node caches, the leader epochs and the rules, while nothing else changes. */
 const UNCACHED_CHECK_MS = 4_000;
 
+/** Everything is backed up despite these alarms. */
+const HARMLESS: readonly AlarmKind[] = ['repositoryUnsafe', 'rolledBack', 'clockSkew'];
+
 /** The alarms that concurrent tasks raise. They do not trigger another backup of the registers. */
 const OF_OTHER_TASKS: readonly AlarmKind[] = [
   'lockFailing',
@@ -63,7 +66,7 @@ export class SetFollower implements BackupFollower {
       logs: [],
       alarms: this.alarms.all(),
       metaStore: this.#metaStore,
-      isBackedUp: this.#standsNothingBut('repositoryUnsafe'),
+      isBackedUp: this.#standsNothingBut(...HARMLESS),
       registers: {
         versions: this.#versions,
         snapshots: this.#snapshots,
@@ -103,7 +106,7 @@ export class SetFollower implements BackupFollower {
     if (cached !== undefined && cached === last?.cached && Math.abs(at - last.at) < UNCACHED_CHECK_MS) return;
     this.#unchanged = undefined;
     const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
-    const isRetained = !this.#mustSave && this.#standsNothingBut('repositoryUnsafe', ...OF_OTHER_TASKS);
+    const isRetained = !this.#mustSave && this.#standsNothingBut(...HARMLESS, ...OF_OTHER_TASKS);
     if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) {
       this.#unchanged = { at, cached };
       return;

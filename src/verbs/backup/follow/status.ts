@@ -103,6 +103,10 @@ export const ALARM_KINDS = [
   'archiveFailing',
   /** Restate: no base could be taken when one was due. */
   'baseFailing',
+  /** Restate: a log has lost records that were archived, as after a volume was replaced by an older copy. */
+  'rolledBack',
+  /** Restate: this machine's clock differs from the nodes' clocks. */
+  'clockSkew',
   /** An object that the newest snapshot, restore point or moment needs is missing or damaged. */
   'backupDamaged',
   /** An object that only older backups need is missing or damaged. It is reported once. */

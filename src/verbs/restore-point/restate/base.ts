@@ -2,6 +2,7 @@ import { sumBy } from '../../../core/compare.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
 import { type BaseDeps, copySnapshots } from '../../../engines/restate/base.ts';
+import type { ClusterClock } from '../../../engines/restate/ClusterClock.ts';
 import { copyRecords } from '../../../engines/restate/pointRecords.ts';
 import { Bases } from '../../../repository/restateBases/Bases.ts';
 import type { Base, BaseSnapshot } from '../../../repository/restateBases/format.ts';
@@ -18,20 +19,21 @@ const LOGS_AT_A_TIME = 4;
 
 /** Copies the snapshots before the logs are paused, and returns the function that completes the base afterwards. */
 export async function beginPointBase(
-  deps: BaseDeps,
+  deps: BaseDeps & { readonly clock: ClusterClock },
   fingerprint: bigint,
   partitions: PartitionTable['partitions'],
 ): Promise<(point: UnwrittenPoint) => Promise<Base>> {
   const bases = new Bases(deps.repository, fingerprint);
-  const snapshots = await copySnapshots(deps, bases, { partitions, reuseWithin: REUSE_WITHIN });
+  const begunAt = await deps.clock.read();
+  const snapshots = await copySnapshots(deps, bases, { partitions, begunAt, reuseWithin: REUSE_WITHIN });
   const byLog = new Map(partitions.map(({ logId }, index) => [logId, snapshots[index]]));
-  return (point) => completeBase(deps, bases, point, byLog);
+  return (point) => completeBase(deps, bases, { ...point, begunAt }, byLog);
 }
 
 async function completeBase(
   deps: BaseDeps,
   bases: Bases,
-  point: UnwrittenPoint,
+  point: UnwrittenPoint & { readonly begunAt: number },
   snapshots: ReadonlyMap<number, BaseSnapshot | undefined>,
 ): Promise<Base> {
   const { cluster } = deps;
@@ -55,9 +57,9 @@ async function completeBase(
       return { ...log, records: await copyRecords(copying, { ...log, segments }) };
     }),
   );
-  const { id, at, registers, writtenBy } = point;
+  const { id, at, begunAt, registers, writtenBy } = point;
   const head = { schemaVersion: 1, kind: 'restate-base' } as const;
-  return await bases.write({ ...head, id, cluster: point.cluster, at, logs, registers, writtenBy });
+  return await bases.write({ ...head, id, cluster: point.cluster, at, begunAt, logs, registers, writtenBy });
 }
 
 /**

@@ -1,10 +1,11 @@
-import { DrError } from '../../../core/errors.ts';
+import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { describeUnusable, usableAdmins } from '../../../engines/restate/adminApi.ts';
 import { type ExpectedOwner, saveSet, takeSet } from '../../../engines/restate/backup.ts';
 import { type BarrierDeps, pauseLogs } from '../../../engines/restate/barrier.ts';
 import type { BaseDeps } from '../../../engines/restate/base.ts';
+import { ClusterClock } from '../../../engines/restate/ClusterClock.ts';
 import { decodeSet } from '../../../engines/restate/observeLogs.ts';
 import { readNewest } from '../../../engines/restate/partitionSnapshots.ts';
 import type { Repository } from '../../../repository/Repository.ts';
@@ -48,15 +49,19 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   await assertAdminReachable(deps);
   const { set } = decodeSet('store', 'the store', taken.set);
   const settingWarnings = checkSettings(await cluster.settings(), set);
+  // The point is dated by the nodes' clocks, like the records that a restore compares it with.
+  const clock = new ClusterClock(deps);
   const tryPoint = async () => {
     // Back up first, so that an unwritable repository is detected before the logs are paused.
     await saveSet({ cluster, backups, expected }, taken);
     const { copying } = request;
     const partitions = set.table?.partitions ?? [];
     const completeBase =
-      copying && (await orVolumesOnly(() => beginPointBase(copying, owner.fingerprint, partitions)));
+      copying &&
+      (await orVolumesOnly(() => beginPointBase({ ...copying, clock }, owner.fingerprint, partitions)));
     const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
-    const { at, ends, pauseMs, registers, tries } = await pauseLogs(deps);
+    await ignorePortError(() => clock.read());
+    const { at, ends, pauseMs, registers, tries } = await pauseLogs({ ...deps, clock });
     const point: UnwrittenPoint = {
       schemaVersion: 1,
       kind: 'restore-point',

@@ -13,6 +13,7 @@ import {
   readBase,
   readRecords,
   readRegistersAt,
+  readRegistersFromBackup,
   type Source,
 } from '../../../engines/restate/revive/source.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
@@ -40,8 +41,12 @@ export async function openSource(
   const base = await readBase(bases, bases.refOf(named.base));
   const records = new RecordArchive(backups.repository, fingerprint);
   const archive = named.history === undefined ? undefined : await records.open(named.history);
-  const registers = await readRegistersAt(backups, base, named.registers);
-  return { source: { bases, base, archive }, old: decodeSet('backup', `base ${base.id}`, registers).set };
+  const source = { bases, base, archive };
+  const registers =
+    named.registers === undefined
+      ? await readRegistersAt(source, named.registerRecords ?? [])
+      : await readRegistersFromBackup(backups, base, named.registers);
+  return { source, old: decodeSet('backup', `base ${base.id}`, registers).set };
 }
 
 /** The nodes that joined the new cluster, as stored in the journal. `dialled` is the address at which we reach a node. */

@@ -9,6 +9,7 @@ import {
   type Requirements,
 } from '../../../core/restate/compatibility.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
+import { recordRefSchema, servicesSchema } from '../../../core/restate/services.ts';
 import type { Replication } from '../../../core/restate/values.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
 import { listOf, unsignedAssumption } from '../../../plans/text.ts';
@@ -41,9 +42,13 @@ export const restoreClusterPlanSchema = z.strictObject({
     base: z.strictObject({ id: pointIdSchema, at: timeSchema }),
     /** The history of the record archive that continues the base. */
     history: z.number().int().min(0).exactOptional(),
-    /** The key of the backup that has the deployments, if it is later than the base. */
+    /** The records with the deployments and rules of the cut, if they are later than those of the base. */
+    registerRecords: z.array(recordRefSchema).exactOptional(),
+    /** Only in plans of earlier releases: the key of the backup that has the deployments. */
     registers: z.string().exactOptional(),
   }),
+  /** The deployments and rules that were in force at the cut. */
+  services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
   restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
   /** Present with `--as-copy`. The copy has only the deployments and Kafka clusters that are mapped `to` another address. */
@@ -90,8 +95,10 @@ export const restoreClusterResultSchema = plannedResult(restoreClusterPlanSchema
 /** The part of a plan that says which data is restored. */
 export type Selection = Pick<
   RestoreClusterPlan,
-  'at' | 'proof' | 'nearestProven' | 'point' | 'source' | 'logs'
+  'at' | 'proof' | 'nearestProven' | 'point' | 'source' | 'services' | 'logs'
 > & {
+  /** See `Restorable`. */
+  readonly assumesIdleFrom?: number;
   /** The replication of the old cluster's logs. */
   readonly replication: Replication;
   /** Damaged objects that the restore can do without. */
@@ -144,7 +151,7 @@ export function draftRestoreCluster(
   target: Target,
   request: Request,
 ): Draft<RestoreClusterPlan> {
-  const { replication: _replication, warnings, ...selected } = selection;
+  const { replication: _replication, assumesIdleFrom: _idleFrom, warnings, ...selected } = selection;
   const { requirements, copy, life } = request;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const obstacles = [
@@ -233,7 +240,8 @@ function findMissingDestination({ logs }: Selection, { destination }: Target): s
   );
 }
 
-function listAssumptions({ proof, replication }: Selection, target: Target, request: Request): string[] {
+function listAssumptions(selection: Selection, target: Target, request: Request): string[] {
+  const { proof, replication, assumesIdleFrom } = selection;
   const { nodes, destination } = target;
   const silent = nodes.flatMap(({ state, address }) => (state === 'silent' ? [address] : []));
   const logServers = nodes.filter(
@@ -242,6 +250,8 @@ function listAssumptions({ proof, replication }: Selection, target: Target, requ
   return listOf(
     proof === undefined &&
       'The clocks of the old nodes agreed to within the time that one append takes, typically a few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. New work is not affected.',
+    assumesIdleFrom !== undefined &&
+      `The cluster did no work between ${new Date(assumesIdleFrom).toISOString()} and this moment. The readable records do not show that.`,
     request.copy === undefined &&
       'The old cluster no longer runs. A cluster that is unreachable and has no follower shows no sign of life. The restored one calls the same deployments, and repeats the steps that came after this moment.',
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&

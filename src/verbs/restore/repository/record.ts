@@ -1,5 +1,6 @@
 import { attempt, isPortError, reasonOf } from '../../../core/errors.ts';
 import { saveSet, takeSet } from '../../../engines/restate/backup.ts';
+import { readClusterTime } from '../../../engines/restate/ClusterClock.ts';
 import type { RestateContext } from '../../../engines/restate/observe.ts';
 import { writeUnlisted } from '../../../engines/restate/revive/unlisted.ts';
 import type { SetBackups } from '../../../repository/registerSets.ts';
@@ -21,7 +22,8 @@ interface Recording extends RestateContext {
 export async function recordOrigin(input: Recording, fingerprint: string): Promise<boolean> {
   const { plan, backups, deps, clock, reporter } = input;
   const source = { fingerprint: plan.source.fingerprint, at: plan.at };
-  const origin = { fingerprint, replaces: plan.cluster.id, source, restoredAt: clock.now() };
+  const restoredAt = await readClusterTime({ cluster: deps.cluster, clock });
+  const origin = { fingerprint, replaces: plan.cluster.id, source, restoredAt };
   const failure = await attempt(() => writeOrigin(backups.repository, origin));
   if (!isPortError(failure)) return true;
   reporter.warn(`Cannot write to ${backups.repository.url}: ${reasonOf(failure)} The restore continues.`);

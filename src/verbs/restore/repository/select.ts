@@ -11,12 +11,13 @@ import {
   checkPoint,
   findRestorable,
   type Restorable,
+  type Search,
   type SearchDeps,
 } from '../../../engines/restate/revive/cut.ts';
 import {
   countSnapshotBytes,
   type Damage,
-  listRegisters,
+  readRegistersAt,
   toDamage,
 } from '../../../engines/restate/revive/source.ts';
 import { openPoints } from '../../../engines/restorePoints.ts';
@@ -103,7 +104,7 @@ export async function findClusterAt(connection: RestateConnection, at: number): 
 
 export interface Selected {
   readonly selection: Selection;
-  /** The registers of the base. */
+  /** The registers of the restored moment. */
   readonly old: FoundSet;
 }
 
@@ -122,7 +123,7 @@ export async function selectPoint(
     });
   try {
     const named = { id: point.id, ...omitUndefined({ name: point.name }) };
-    return toSelected(await checkPoint(deps, fingerprint, point.base), { point: named, warnings: [] });
+    return await toSelected(await checkPoint(deps, fingerprint, point.base), { point: named, warnings: [] });
   } catch (error) {
     const damage = [toDamage(error)];
     const { found } = await findRestorable(deps, fingerprint, point.base.at);
@@ -159,20 +160,24 @@ export async function selectTime(
   const { nearestProven = false } = options;
   const deps = searchDeps(connection, options);
   const title = wanted === Infinity ? 'The latest moment' : formatTime(wanted);
-  const fingerprint = await findClusterAt(connection, wanted);
-  if (fingerprint === undefined) throw notRestorable(title, [], undefined);
-  const { found, damage, isShortened } = await findRestorable(deps, fingerprint, wanted);
+  const { found, damage, isShortened } = await searchLineage(connection, deps, wanted);
   const isShort = isShortened || (wanted !== Infinity && !nearestProven && found?.cut.at !== wanted);
   if (found === undefined || isShort) throw notRestorable(title, damage, found?.cut.at);
   const warnings = damage.map(({ message }) => `${message} This restore does not need it.`);
   const { cut, proven } = found;
-  if (cut.proof !== undefined) return toSelected(found, { warnings });
+  if (cut.proof !== undefined) return await toSelected(found, { warnings });
   const isClose = wanted === Infinity && cut.at - (proven?.at ?? 0) <= NEGLIGIBLE_MS;
   if (proven !== undefined && (nearestProven || isClose))
-    return toSelected({ ...found, cut: proven }, { warnings });
-  const point = proven === undefined ? await findPointBefore(connection, fingerprint, cut.at) : undefined;
+    return await toSelected({ ...found, cut: proven }, { warnings });
+  const point =
+    proven === undefined
+      ? await findPointBefore(connection, found.source.base.cluster.fingerprint, cut.at)
+      : undefined;
   if (!nearestProven)
-    return toSelected(found, { warnings, ...omitUndefined({ nearestProven: proven?.at ?? point?.at }) });
+    return await toSelected(found, {
+      warnings,
+      ...omitUndefined({ nearestProven: proven?.at ?? point?.at }),
+    });
   if (point !== undefined) return await selectPoint(connection, point, options);
   throw new DrError('E_NOT_RESTORABLE', {
     message: `No cut up to ${formatTime(cut.at)} can be proven consistent. Nothing was changed.`,
@@ -180,13 +185,35 @@ export async function selectTime(
   });
 }
 
+/**
+ * Searches the cluster that ran at the wanted time. An earlier release dated a restore by the operator's clock, so that
+ * date decides only if no cluster's bases and records do.
+ */
+async function searchLineage(
+  connection: RestateConnection,
+  deps: SearchDeps,
+  wanted: number,
+): Promise<Search> {
+  let byDate: Search | undefined;
+  for await (const { fingerprint, since } of listOwnLineage(connection)) {
+    if (wanted === Infinity && (await new Bases(deps.backups.repository, fingerprint).list()).length === 0)
+      continue;
+    const search = await findRestorable(deps, fingerprint, wanted);
+    if (search.found !== undefined) return search.found.cut.at === wanted ? search : (byDate ?? search);
+    if (since > wanted) continue;
+    byDate ??= search;
+    if (wanted === Infinity || search.damage.length > 0) break;
+  }
+  return byDate ?? { damage: [], isShortened: false };
+}
+
 async function findPointBefore(
   connection: RestateConnection,
-  fingerprint: bigint,
+  fingerprint: string,
   at: number,
 ): Promise<RestatePoint | undefined> {
   const points = openPoints(connection);
-  for (const ref of (await points.list(String(fingerprint))).toReversed()) {
+  for (const ref of (await points.list(fingerprint)).toReversed()) {
     const item = ref.at <= at ? await points.read(ref) : undefined;
     if (item !== undefined && 'point' in item && item.point.engine === 'restate' && item.point.base)
       return item.point;
@@ -211,11 +238,14 @@ function notRestorable(title: string, damage: readonly Damage[], latest: number 
   });
 }
 
-function toSelected(
-  { source: { bases, base, archive }, cut, registers }: Restorable,
+async function toSelected(
+  { source, cut, assumesIdleFrom }: Restorable,
   rest: Pick<Selection, 'point' | 'nearestProven' | 'warnings'>,
-): Selected {
-  const { set: old, damaged } = decodeSet('backup', `base ${base.id}`, listRegisters(base));
+): Promise<Selected> {
+  const { bases, base, archive } = source;
+  const { records, services } = cut.inForce;
+  const registers = await readRegistersAt(source, records);
+  const { set: old, damaged } = decodeSet('backup', `base ${base.id}`, registers);
   if (old.nodes === undefined || old.chains === undefined || old.table === undefined)
     throw new DrError('E_BAD_SNAPSHOT', {
       message: `The registers of base ${base.id} cannot be used. ${damaged.join(' ')} Nothing was changed.`,
@@ -223,12 +253,14 @@ function toSelected(
   const selection: Selection = {
     ...rest,
     at: cut.at,
-    ...omitUndefined({ proof: cut.proof }),
+    ...omitUndefined({ proof: cut.proof, assumesIdleFrom }),
+    services,
     source: {
       repository: bases.repository.url,
       fingerprint: base.cluster.fingerprint,
       base: { id: base.id, at: base.at },
-      ...omitUndefined({ history: archive?.history.number, registers }),
+      ...omitUndefined({ history: archive?.history.number }),
+      ...(records.length > 0 && { registerRecords: records }),
     },
     logs: base.logs.map((log) => {
       const count = cut.fillers?.get(log.logId);

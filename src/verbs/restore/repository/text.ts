@@ -5,6 +5,7 @@ import { bytesText } from '../../../system/progress.ts';
 import { describeApplication } from '../../rebuild-metastore/restate/applicationText.ts';
 import type { RestoreClusterPlan, RestoredCluster } from './plan.ts';
 import { formatTime } from './select.ts';
+import { describeServices } from './servicesText.ts';
 
 const PROOFS = {
   barrier: 'proven. All logs were paused at this cut.',
@@ -32,7 +33,7 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
         return `  partition ${logId}: ${snapshot}${end - from} records`;
       }),
     ),
-    ...(plan.copy ? describeCopy(plan.copy) : []),
+    ...(plan.copy ? describeCopy(plan.copy) : describeServices(plan.services)),
     ...endingText(plan),
   ).join('\n');
 }

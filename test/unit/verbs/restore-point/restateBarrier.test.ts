@@ -148,6 +148,7 @@ test('records the snapshots of all partitions even if no node reports on them in
     snapshotRepository: async () => 'unknown',
     registers: { ...registers, readAll, versions },
     settings: async () => [],
+    readTime: async () => Date.now(),
     admins: async () => [{ address: 'http://n1:9070' }],
     observe: async () => {
       const nodes = await standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).observe();

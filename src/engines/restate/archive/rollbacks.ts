@@ -1,0 +1,71 @@
+import { DrError, PortError } from '../../../core/errors.ts';
+import type { BaseLog, BaseSnapshot } from '../../../repository/restateBases/format.ts';
+import { readSnapshotTime } from '../../../repository/restateRecords/moments.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { retry } from '../../../system/retry.ts';
+import { type ClusterView, ClusterWatch, type WatchDeps } from './ClusterWatch.ts';
+import { LogTailer, type TailerDeps } from './LogTailer.ts';
+
+/** The node that stamped a record and the node that took a snapshot may disagree by this much. */
+const TOLERANCE_MS = 1_000;
+/** Covers the election of a leader and the extension of its log. */
+const RETRYING = { forMs: 30_000, everyMs: 500 };
+const LOGS_AT_A_TIME = 4;
+
+/** Keeps the effects of records that a log has lost out of a base. */
+export class RollbackGuard {
+  readonly #deps: WatchDeps & TailerDeps;
+  readonly #watch: ClusterWatch;
+  #view: Promise<ClusterView> | undefined;
+
+  constructor(deps: WatchDeps & TailerDeps) {
+    this.#deps = deps;
+    this.#watch = new ClusterWatch(deps);
+  }
+
+  /**
+   * Checks a snapshot that was not just taken. After a volume has gone back in time, the newest snapshot in Restate's
+   * destination may contain lost records, and Restate keeps it as the newest until the log has passed its LSN. Such a
+   * snapshot is older than the record that now has its last LSN, or there is no such record.
+   */
+  async isStale(logId: number, snapshot: Pick<BaseSnapshot, 'lsn' | 'metadata'>): Promise<boolean> {
+    const createdAt = await this.#readCreationTime(logId, snapshot.lsn);
+    if (typeof createdAt !== 'bigint') return createdAt === 'none';
+    return Number(createdAt / 1_000_000n) > (readSnapshotTime(snapshot) ?? Infinity) + TOLERANCE_MS;
+  }
+
+  /**
+   * Runs `work`, and returns whether the logs then still have their last records before `end`. The archive notices a
+   * rollback only if it loses archived records.
+   */
+  async keepsEnds(logs: readonly BaseLog[], work: () => Promise<void>): Promise<boolean> {
+    const readAll = () =>
+      TaskPool.each(logs, LOGS_AT_A_TIME, ({ logId, end }) => this.#readCreationTime(logId, end - 1n));
+    const before = await readAll();
+    await work();
+    const after = await readAll();
+    return after.every((one, index) => one === 'trimmed' || (one !== 'none' && one === before[index]));
+  }
+
+  #readCreationTime(logId: number, lsn: bigint): Promise<bigint | 'none' | 'trimmed'> {
+    return retry(this.#deps.clock, RETRYING, async () => {
+      // The logs are read concurrently, and share one poll.
+      this.#view ??= this.#watch.poll().finally(() => {
+        this.#view = undefined;
+      });
+      const record = await new LogTailer(this.#deps, logId).readOne(await this.#view, lsn);
+      if (record !== 'unreachable') return typeof record === 'string' ? record : record.createdAt;
+      throw new PortError('unavailable', {
+        subject: `restate log ${logId}`,
+        message: `record ${lsn} cannot be read`,
+      });
+    });
+  }
+}
+
+export function staleSnapshotError(url: string, partitionId: number, lsn: bigint): DrError {
+  return new DrError('E_BAD_SNAPSHOT', {
+    message: `The newest snapshot of partition ${partitionId} contains records that its log no longer has, because the log went back in time. No base was written.`,
+    hint: `Restate replaces that snapshot only after the log has passed record ${lsn}. To continue at once, rename ${partitionId}/latest.json in ${url}.`,
+  });
+}
