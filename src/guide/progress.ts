@@ -45,7 +45,7 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
   z.strictObject({
     type: z.literal('finished'),
     step: z.string(),
-    outcome: z.enum(['done', 'left out', 'already so']),
+    outcome: z.enum(['done', 'left out', 'already so', 'incomplete']),
     because: z.string().exactOptional(),
   }),
   /** A decision ended the playbook. */

@@ -1,8 +1,9 @@
 import { durationText, momentText } from '../cli/text.ts';
 import { shellText } from '../core/commandLine.ts';
+import { listed } from '../core/logNames.ts';
 import type { JournalRecord, RunHead, RunSummary } from '../plans/runs/journal.ts';
 import type { Playbook } from './format.ts';
-import { type EventOf, listEvents, type TimedEvent } from './progress.ts';
+import { type EventOf, listEvents, Progress, stepEvents, type TimedEvent } from './progress.ts';
 
 interface PlaybookStory {
   readonly runId: string;
@@ -57,11 +58,33 @@ const OPEN: Readonly<Record<PlaybookStory['state'], string>> = {
   unreadable: 'UNREADABLE. The journal of the run cannot be trusted.',
 };
 
-function decideVerdict({ state, records }: PlaybookStory, events: readonly TimedEvent[]): string {
+function decideVerdict({ state, records, playbook }: PlaybookStory, events: readonly TimedEvent[]): string {
   const stopped = events.find(({ event }) => event.type === 'stopped')?.event;
   if (state === 'done' && stopped?.type === 'stopped') return `STOPPED. ${stopped.because}`;
+  if (state === 'done')
+    return describeEnd(
+      playbook,
+      new Progress(
+        playbook,
+        events.map(({ event }) => event),
+      ),
+    );
   const failed = records.findLast((record) => record.type === 'failed');
   return state === 'failed' && failed !== undefined ? `${OPEN[state]} ${failed.message}` : OPEN[state];
+}
+
+/** A run that reached its end may have left work undone, and its checks may have found problems. */
+function describeEnd({ steps }: Playbook, { events }: Progress): string {
+  const incomplete = steps.flatMap(({ id, title }) =>
+    stepEvents(events, 'finished', id).flatMap(({ outcome, because = '' }) =>
+      outcome === 'incomplete' ? `The step "${title}" could not be completed. ${because}` : [],
+    ),
+  );
+  if (incomplete.length > 0) return `INCOMPLETE. ${incomplete.join(' ')}`;
+  const warned = steps.filter(({ id }) => stepEvents(events, 'ran', id).some(({ exit }) => exit !== 0));
+  if (warned.length === 0) return OPEN.done;
+  const titles = listed(warned.map(({ title }) => `"${title}"`));
+  return `DONE, WITH WARNINGS. Read the command output of ${titles}, which reported something that needs attention.`;
 }
 
 function nextSteps({ state, runId, playbook }: PlaybookStory): string[] {

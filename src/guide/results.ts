@@ -66,8 +66,11 @@ export const playbookRunResultSchema = z.object({
     z.object({
       step: z.string(),
       title: z.string(),
-      /** `planned` means that a dry run described the step but did not run it. */
-      outcome: z.enum(['done', 'planned', 'left out', 'already so', 'not reached']),
+      /**
+       * `planned` means that a dry run described the step but did not run it. `incomplete` means that the step's command
+       * could not do all of its work, and that the playbook continued.
+       */
+      outcome: z.enum(['done', 'planned', 'left out', 'already so', 'incomplete', 'not reached']),
       because: z.string().exactOptional(),
       /** The commands that the step ran, as typed after `vlog-dr`, and the runs that applied them. */
       commands: z.array(

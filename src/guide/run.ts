@@ -7,11 +7,13 @@ import { unfit } from './choose.ts';
 import { addressIn, type ConditionInput, filled, holds, placeholdersIn, unmet } from './conditions.ts';
 import { type Context, gatherInput, type Work } from './context.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
-import { stepEvents } from './progress.ts';
+import { type EventOf, stepEvents } from './progress.ts';
 import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './text.ts';
 
+export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
+
 /** Runs the step's command, once or for each of its items, and then verifies that it had the intended effect. */
-export async function run(context: Context, step: RunStep): Promise<'done' | 'already so'> {
+export async function run(context: Context, step: RunStep): Promise<StepEnd> {
   const items = await listItems(context, step);
   let wasNeeded = false;
   for (const item of items) {
@@ -23,7 +25,29 @@ export async function run(context: Context, step: RunStep): Promise<'done' | 'al
       message: 'The command finished, but its effect is not visible. What now?',
       explanation: `${step.why}\n\nIf it fails: ${step.ifItFails}`,
     });
-  return (context.options.dryRun ? wasNeeded : didSomething(context, step)) ? 'done' : 'already so';
+  if (context.options.dryRun) return { outcome: wasNeeded ? 'done' : 'already so' };
+  const because = step.verify === undefined ? await findUnfinished(context, step) : undefined;
+  if (because !== undefined) return { outcome: 'incomplete', because };
+  return { outcome: didSomething(context, step) ? 'done' : 'already so' };
+}
+
+/**
+ * Explains why a step without `verify` has not reached its goal; `undefined` if nothing shows that. A plan also has
+ * nothing to do if its work is impossible, such as copies that no server can take. A command that only reports has done
+ * its work whatever it found.
+ */
+async function findUnfinished(context: Context, step: RunStep): Promise<string | undefined> {
+  const { runner, progress } = context;
+  const changes = stepEvents(progress.events, 'ran', step.id).filter(
+    ({ command }) => step.review === undefined && runner.plans(command),
+  );
+  if (changes.length === 0) return undefined;
+  const failed = changes.find(({ exit }) => exit !== 0);
+  if (failed === undefined && didSomething(context, step)) return undefined;
+  const { findings } = await runner.observe();
+  const left = findings.find(({ code }) => step.when?.finding?.includes(code));
+  if (left !== undefined) return `${left.code} remains: ${left.message}`;
+  return failed && `\`vlog-dr ${shellText(failed.command)}\` ended with exit code ${failed.exit}.`;
 }
 
 /** Whether the step did any work. A plan with nothing to do has no run. */

@@ -12,8 +12,8 @@ import { unmet } from './conditions.ts';
 import { type Context, gatherInput, Navigation, type PlaybookOptions } from './context.ts';
 import type { Playbook, Step } from './format.ts';
 import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
-import { manual, run } from './run.ts';
-import { leftOutText, stepHead, wouldStopText } from './text.ts';
+import { manual, run, type StepEnd } from './run.ts';
+import { incompleteText, leftOutText, stepHead, wouldStopText } from './text.ts';
 
 /** The result of a playbook run. `runId` is absent for a dry run, which is not journaled. */
 export interface SessionResult extends Ended {
@@ -165,7 +165,7 @@ async function doStep(context: Context, step: Step): Promise<void> {
   const reasons = step.when === undefined ? [] : unmet(step.when, await gatherInput(context, step.when));
   if (reasons.length > 0 && !(step.do === 'run' && (await applyPlanned.hasBegun(context, step)))) {
     runner.say(leftOutText(step));
-    return await finish(context, step, 'left out', reasons.join(' '));
+    return await finish(context, step, { outcome: 'left out', because: reasons.join(' ') });
   }
   runner.say(stepHead(step, playbook.steps.indexOf(step) + 1, playbook.steps.length));
   switch (step.do) {
@@ -183,20 +183,16 @@ async function doStep(context: Context, step: Step): Promise<void> {
       await askFor(context, step);
       break;
     case 'manual':
-      return await finish(context, step, await manual(context, step));
+      return await finish(context, step, { outcome: await manual(context, step) });
     case 'run':
       return await finish(context, step, await run(context, step));
   }
-  await finish(context, step, 'done');
+  await finish(context, step, { outcome: 'done' });
 }
 
-async function finish(
-  { runner, record }: Context,
-  step: Step,
-  outcome: 'done' | 'left out' | 'already so',
-  because?: string,
-): Promise<void> {
+async function finish({ runner, record }: Context, step: Step, { outcome, because }: StepEnd): Promise<void> {
   if (outcome === 'already so') runner.say('  Nothing to do: the cluster is already in this state.');
+  if (outcome === 'incomplete') runner.say(incompleteText(because));
   await record(`finish ${step.id}`, async () => ({
     type: 'finished',
     step: step.id,

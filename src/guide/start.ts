@@ -62,7 +62,7 @@ async function answersFor(app: App, options: Options, playbook: Playbook) {
 }
 
 /**
- * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that it is done and the cluster is
+ * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that every step is complete and the cluster is
  * healthy.
  */
 async function conclude(
@@ -93,7 +93,8 @@ async function conclude(
   app.out.result(document, () => text);
   // A dry run has succeeded, whatever the state of the cluster.
   if (isDry) return EXIT.done;
-  return outcome === 'done' && assessment.verdict === 'ok' ? EXIT.done : EXIT.attention;
+  const isComplete = outcome === 'done' && document.steps.every((step) => step.outcome !== 'incomplete');
+  return isComplete && assessment.verdict === 'ok' ? EXIT.done : EXIT.attention;
 }
 
 function stepResult(

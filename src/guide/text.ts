@@ -32,6 +32,10 @@ export function leftOutText({ title }: Step): string {
   return `\n  Skipped, because it is not needed: ${title}`;
 }
 
+export function incompleteText(because = ''): string {
+  return paragraph(`This step is incomplete, and the playbook continues. ${because}`, '  ').join('\n');
+}
+
 /** Every command is shown, so that it can be run by hand. */
 export function commandText(line: string): string {
   return `  $ ${line}`;
@@ -181,7 +185,8 @@ const MARK = {
   done: 'done',
   planned: 'planned',
   'left out': 'left out',
-  'already so': 'was so',
+  'already so': 'not needed',
+  incomplete: 'INCOMPLETE',
   'not reached': '-',
 } as const;
 
@@ -193,7 +198,7 @@ export function concludedText(
 ): string {
   const { steps, because, findings, runId } = result;
   const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
-  const told = steps.map(({ outcome, title }) => `${MARK[outcome].padEnd(9)} ${title}`);
+  const told = steps.map(({ outcome, title }) => `${MARK[outcome].padEnd(10)} ${title}`);
   if (runId === null)
     return [
       ...told,
@@ -204,7 +209,11 @@ export function concludedText(
     ...told,
     '',
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
-    wrong.length === 0 ? 'The cluster is healthy again.' : 'These findings still need attention:',
+    wrong.length > 0
+      ? 'These findings still need attention:'
+      : steps.some(({ outcome }) => outcome === 'incomplete')
+        ? 'The assessment finds nothing wrong, but read the output of the incomplete steps.'
+        : 'The cluster is healthy again.',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
     // These lines are wrapped only when they are shown, because flags may be added to their commands before then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),

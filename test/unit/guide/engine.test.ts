@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Playbook } from '../../../src/guide/format.ts';
 import type { PlaybookEvent } from '../../../src/guide/progress.ts';
+import { playbookReport } from '../../../src/guide/report.ts';
 import { afterwardsNow } from '../../../src/guide/start.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { outOfDate, ScriptedHands, seen, walked } from '../../support/scriptedRunner.ts';
@@ -47,7 +48,7 @@ it('rebuilds the logs that need no consent before it asks to accept a loss for t
   expect(cluster.planned).toHaveLength(2);
 });
 
-it('does not report a step as done when its plan had nothing to do', async () => {
+it('reports a step as incomplete when its plan did nothing and its finding remains', async () => {
   const cluster = new ScriptedHands(seen(['METASTORE_LOST', 'SEGMENT_UNDER_REPLICATED']));
   cluster.idle.push('repair');
   cluster.onApply = () => {
@@ -61,8 +62,44 @@ it('does not report a step as done when its plan had nothing to do', async () =>
   );
   expect(Object.fromEntries(outcomes)).toMatchObject({
     rebuild: 'done',
-    repair: 'already so',
+    repair: 'incomplete',
     verify: 'done',
+  });
+});
+
+describe('the report of a run that reached its end', () => {
+  /** Runs a playbook whose repair exits with `exit`, and leaves the findings in `left`. */
+  async function report(exit: number, left: readonly string[], runId?: string): Promise<string> {
+    const cluster = new ScriptedHands(seen(['SEGMENT_UNDER_REPLICATED']));
+    const apply = async () => {
+      cluster.sight = seen(left);
+      return { exit, text: '', ...(runId && { runId }) };
+    };
+    const whole = shipped.find(({ id }) => id === 'metastore-lost') as Playbook;
+    const playbook = { ...whole, steps: whole.steps.filter(({ id }) => id === 'repair') };
+    const events: PlaybookEvent[] = [];
+    await walked({ playbook, runner: { ...cluster.runner(), apply }, events });
+    const records = events.map((result, at) => ({ type: 'done', step: `${at}`, at, result }));
+    const head = { cluster: { id: 'c', name: 'prod' }, at: 0 };
+    return playbookReport({ runId: 'run', playbook, head, state: 'done', records } as never);
+  }
+
+  it.each([
+    ['could do nothing', undefined],
+    ['made only some of the copies', 'run'],
+  ])('says that a repair is incomplete if it %s', async (_, runId) => {
+    const text = await report(3, ['SEGMENT_UNDER_REPLICATED'], runId);
+    expect(text).toContain('INCOMPLETE. The step "Restore the number of copies" could not be completed.');
+    expect(text).not.toContain('All steps were completed');
+  });
+
+  it.each([
+    ['made the copies', 'run', '| done |'],
+    ['found them already made', undefined, '| already so |'],
+  ])('says that all steps were completed if the repair %s', async (_, runId, outcome) => {
+    const text = await report(0, [], runId);
+    expect(text).toContain('All steps were completed');
+    expect(text).toContain(outcome);
   });
 });
 
