@@ -94,12 +94,12 @@ export async function observeRestate(
   const store = remains?.chosen?.contents
     ? { ...ownStore, registers: remains.chosen.contents.registers }
     : ownStore;
-  const [partitions, replicas, sequencers, markers, signsOfLife] = await Promise.all([
+  const [partitions, replicas, sequencers, { markers, unreadable }, signsOfLife] = await Promise.all([
     cluster.partitions(),
     cluster.replicas(),
     cluster.sequencers(),
     extra.skipsRemoteDirectories && processControl.through
-      ? []
+      ? { markers: [], unreadable: [] }
       : observeMarkers(processControl, extra.dataDirs),
     cluster.signsOfLife(nodes),
   ]);
@@ -155,7 +155,13 @@ export async function observeRestate(
     store,
     locations: processControl.locations,
     controlledBy: processControl.controlledBy,
-    damaged: [...backups.problems, ...all.flatMap(({ damaged }) => damaged), ...unread, ...unarchived],
+    damaged: [
+      ...unreadable,
+      ...backups.problems,
+      ...all.flatMap(({ damaged }) => damaged),
+      ...unread,
+      ...unarchived,
+    ],
     usesUnsigned: backups.found.length + archived.size > 0 && deps.backups?.repository.signed === undefined,
   };
 }
@@ -255,7 +261,11 @@ export function isOfAnother(
  * Reads the markers of the nodes, running or not, whose directories are accessible. Reads plain files and opens no
  * database.
  */
-async function observeMarkers(processControl: NodeControl, given: readonly string[]): Promise<FoundMarker[]> {
+async function observeMarkers(
+  processControl: NodeControl,
+  given: readonly string[],
+): Promise<{ markers: FoundMarker[]; unreadable: string[] }> {
+  const unreadable: string[] = [];
   const own = processControl.locations.flatMap(({ name, dataDir }) =>
     dataDir === undefined ? [] : [{ name, dataDir }],
   );
@@ -264,8 +274,9 @@ async function observeMarkers(processControl: NodeControl, given: readonly strin
       try {
         const marker = await processControl.marker(dataDir, name);
         return isOfAnother(marker, name, own) ? [] : [{ place: dataDir, marker, nodeName: name }];
-      } catch {
-        // The node is on another host, and the configured path is a path on that host.
+      } catch (error) {
+        // Without a driver, the node is on another host, and the configured path is a path on that host.
+        if (error instanceof DrError && error.code === 'E_NODE_CONTROL') unreadable.push(error.message);
         return [];
       }
     }),
@@ -273,7 +284,7 @@ async function observeMarkers(processControl: NodeControl, given: readonly strin
   const named = await Promise.all(
     given.map(async (place) => ({ place, marker: await processControl.marker(place) })),
   );
-  return [...found.flat(), ...named];
+  return { markers: [...found.flat(), ...named], unreadable: unreadable.sort() };
 }
 
 function describeNodes(found: {

@@ -45,7 +45,8 @@ async function openKubernetes(
     import('./kubernetes/driver.ts'),
     import('./kubernetes/portForward.ts'),
   ]);
-  const api = new KubernetesApi(control);
+  // Without port-forwards, only recoveries call the API. A follower's pod then has no credentials for it.
+  const api = new KubernetesApi(control, { isLazy: !control.portForward });
   const forwards = new PortForwards(api, nodes, clock);
   return {
     ...(control.automatic && { driver: new KubernetesDriver({ api, target: control, clock, reporter }) }),

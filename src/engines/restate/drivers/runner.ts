@@ -91,8 +91,13 @@ function withSudo(sudo: boolean, words: readonly string[]): readonly string[] {
 
 /** ssh exits with this code if it fails itself. */
 const SSH_FAILED = 255;
-const SSH_REFUSED =
-  /Permission denied|Host key verification failed|authentication failures|Bad configuration|Can't open/i;
+/** The failures that show that the host itself is down, or that its name no longer exists. */
+const HOST_DOWN =
+  /^ssh: connect to host .*: (Connection refused|(Connection|Operation) timed out|No route to host|Host is down)|^ssh: Could not resolve hostname .*: (Name or service not known|Name does not resolve|nodename nor servname)/m;
+/** A jump host reports that it could not connect to the host, or the host accepted the connection and then froze. */
+const HOST_DOWN_BEHIND_PROXY = /open failed: connect failed|timed out during banner exchange/;
+/** ssh prints this after the output of a jump host's ssh or of a `ProxyCommand` that has ended. */
+const PROXY_ENDED = /kex_exchange_identification|Connection closed by UNKNOWN/;
 /** Shell start-up files may print text, so the command's own output follows this line. */
 const OUTPUT_BEGINS = 'vlog-dr output begins';
 
@@ -115,12 +120,23 @@ export function sshRunner({ user, port, identityFile, configFile }: SshConfig, s
     const outcome = await runProgram(['ssh', ...options, '--', host, 'sh'], { input });
     const [, stdout] = outcome.stdout.split(`${OUTPUT_BEGINS}\n`);
     if (stdout !== undefined) return requireSuccess(`${words[0]} on ${host}`, { ...outcome, stdout });
-    const isUnreachable = outcome.code === SSH_FAILED && !SSH_REFUSED.test(outcome.stderr);
-    throw new PortError(isUnreachable ? 'unavailable' : 'denied', {
-      subject: `ssh ${host}`,
-      message: lastLines(outcome.stderr) || 'the account did not run the command',
+    const subject = `ssh ${host}`;
+    const message = lastLines(outcome.stderr) || 'the account did not run the command';
+    if (outcome.code !== SSH_FAILED) throw new PortError('denied', { subject, message });
+    if (showsHostDown(outcome.stderr)) throw new PortError('unavailable', { subject, message });
+    throw new PortError('denied', {
+      subject,
+      message: `${message.replace(/\.$/, '')}. This does not show that the host is down. Make ssh work from this machine, or set \`processControl.automatic: false\` to run the commands yourself`,
     });
   };
+}
+
+/**
+ * ssh has one exit code for all of its failures. Most are local, such as a bad option, a missing route or a jump host
+ * that is down, so a host counts as unreachable only if ssh says so.
+ */
+function showsHostDown(stderr: string): boolean {
+  return HOST_DOWN_BEHIND_PROXY.test(stderr) || (HOST_DOWN.test(stderr) && !PROXY_ENDED.test(stderr));
 }
 
 /**

@@ -244,11 +244,32 @@ describe('systemd over ssh, with stand-ins', () => {
   });
 
   test('an unreachable host is left to the operator, and its directory is never changed', async () => {
-    await standIn('ssh', 'echo "connect to host: No route to host" >&2; exit 255');
+    await standIn('ssh', 'echo "ssh: connect to host n1 port 22: No route to host" >&2; exit 255');
     const { control, unreachable } = await open(systemd, async () => false);
     await control.stop(node, 'in order');
     expect(unreachable).toEqual(['n1']);
     await expect(control.setMetadataAside(node, RUN)).rejects.toMatchObject(refused);
+  });
+
+  const proxyEnded = 'kex_exchange_identification: Connection closed by remote host';
+
+  test.each([
+    [true, 'ssh: Could not resolve hostname n1: Name or service not known'],
+    [true, `channel 0: open failed: connect failed: No route to host\n${proxyEnded}`],
+    [false, `ssh: connect to host bastion port 22: Connection refused\n${proxyEnded}`],
+    [false, `/bin/bash: line 1: /nonexistent: No such file or directory\n${proxyEnded}`],
+    [false, 'ssh: connect to host n1 port 22: Network is unreachable'],
+    [false, 'ssh: Could not resolve hostname n1: Temporary failure in name resolution'],
+    [false, 'Bad owner or permissions on /home/ops/.ssh/config'],
+    [false, 'No user exists for uid 65534'],
+  ])('counts a host as unreachable (%s) when ssh prints %j', async (isDown, stderr) => {
+    await put('stderr', stderr);
+    await standIn('ssh', 'cat stderr >&2; exit 255');
+    const { control, unreachable } = await open(systemd, async () => false);
+    const error = await control.stop(node, 'in order').catch((reason: unknown) => reason);
+    expect(unreachable).toEqual(isDown ? ['n1'] : []);
+    if (!isDown)
+      expect(error).toMatchObject({ ...refused, message: expect.stringContaining('Make ssh work') });
   });
 });
 

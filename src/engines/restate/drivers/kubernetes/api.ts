@@ -32,13 +32,26 @@ const FAILURES: Readonly<Record<number, PortFailure>> = {
 /** The calls to the Kubernetes API that vlog-dr makes, in one namespace. Every call may throw `PortError`. */
 export class KubernetesApi {
   readonly namespace: string;
-  readonly #config: KubeConfig;
-  readonly #core: CoreV1Api;
+  readonly #target: KubernetesTarget;
+  #loaded: KubeConfig | undefined;
 
-  constructor(target: KubernetesTarget) {
+  /**
+   * Throws `E_CONFIG` if there is no usable kubeconfig. With `isLazy`, each call fails with `denied` instead, so that
+   * commands that never call the API work without credentials for it.
+   */
+  constructor(target: KubernetesTarget, { isLazy = false } = {}) {
     this.namespace = target.namespace;
-    this.#config = loadConfig(target);
-    this.#core = this.#config.makeApiClient(CoreV1Api);
+    this.#target = target;
+    if (!isLazy) this.#loaded = loadConfig(target);
+  }
+
+  get #config(): KubeConfig {
+    this.#loaded ??= loadConfig(this.#target);
+    return this.#loaded;
+  }
+
+  get #core(): CoreV1Api {
+    return this.#config.makeApiClient(CoreV1Api);
   }
 
   /** The name of the kubeconfig context in use, or `undefined` inside a pod. */
@@ -58,9 +71,9 @@ export class KubernetesApi {
   }
 
   async statefulSets(): Promise<V1StatefulSet[]> {
-    const apps = this.#config.makeApiClient(AppsV1Api);
+    const apps = () => this.#config.makeApiClient(AppsV1Api);
     const request = { namespace: this.namespace };
-    return (await call('list statefulsets', () => apps.listNamespacedStatefulSet(request))).items;
+    return (await call('list statefulsets', () => apps().listNamespacedStatefulSet(request))).items;
   }
 
   createPod(body: V1Pod): Promise<V1Pod> {
@@ -92,9 +105,10 @@ export class KubernetesApi {
     const [resource = '', subresource = ''] = path.split('/');
     const group = resource === 'statefulsets' ? 'apps' : '';
     const resourceAttributes = { namespace: this.namespace, verb, group, resource, subresource };
-    const authorization = this.#config.makeApiClient(AuthorizationV1Api);
     const review = await call('review access', () =>
-      authorization.createSelfSubjectAccessReview({ body: { spec: { resourceAttributes } } }),
+      this.#config
+        .makeApiClient(AuthorizationV1Api)
+        .createSelfSubjectAccessReview({ body: { spec: { resourceAttributes } } }),
     );
     return review.status?.allowed === true;
   }
@@ -105,9 +119,18 @@ export class KubernetesApi {
     const onStatus = (reported: V1Status) => {
       status = reported;
     };
-    const exec = new Exec(this.#config);
     const channel: Channel = await call(`exec in pod ${pod}`, () =>
-      exec.exec(this.namespace, pod, container, command, stdout, stderr, null, false, onStatus),
+      new Exec(this.#config).exec(
+        this.namespace,
+        pod,
+        container,
+        command,
+        stdout,
+        stderr,
+        null,
+        false,
+        onStatus,
+      ),
     );
     const timer = setTimeout(() => channel.terminate(), COMMAND_TIMEOUT_MS);
     await new Promise<void>((resolve) => channel.on('close', resolve));
@@ -168,6 +191,8 @@ async function call<T>(what: string, request: () => Promise<T>): Promise<T> {
 
 /** The cause is not attached, because a WebSocket's error refers to its request, which holds the credentials. */
 function translate(what: string, error: unknown): PortError {
+  if (error instanceof DrError)
+    return new PortError('denied', { subject: what, message: `${error.message} ${error.hint}` });
   const reason = error instanceof ApiException ? statusMessage(error) : String((error as Error).message);
   const status =
     error instanceof ApiException ? error.code : Number(/server response: (\d+)/.exec(reason)?.[1]);

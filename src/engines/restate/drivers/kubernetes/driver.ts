@@ -21,6 +21,8 @@ interface KubernetesContext {
 /** The kubelet updates a pod's status at any time, which makes our own update fail with a conflict. */
 const UPDATING = { forMs: 60_000, everyMs: 100 };
 const HELPER_STARTING = { forMs: 3 * 60_000, everyMs: 250 };
+/** The scheduler may only be waiting for a volume to be created or bound, so a stuck helper gets a little time. */
+const HELPER_STUCK_MS = 20_000;
 const HELPER_ENDING = { forMs: 60_000, everyMs: 250 };
 const SCALING = { forMs: 60 * 60_000, everyMs: 1_000 };
 
@@ -150,12 +152,18 @@ export class KubernetesDriver implements NodeDriver {
 
   async #awaitRunning({ metadata }: V1Pod, container: V1Container): Promise<string> {
     const name = metadata?.name ?? '';
-    const pod = await pollUntil(
-      this.#context.clock,
-      HELPER_STARTING,
-      () => this.#api.pod(name),
-      (found) => found === undefined || pods.isRunning(found, container) || pods.hasEnded(found),
-    );
+    const { clock, reporter } = this.#context;
+    const stuckAt = clock.now() + HELPER_STUCK_MS;
+    let isReported = false;
+    const isDecided = (found: V1Pod | undefined): boolean => {
+      if (found === undefined || pods.isRunning(found, container) || pods.hasEnded(found)) return true;
+      if (clock.now() < stuckAt) return false;
+      if (pods.isVolumeOutOfReach(found)) return true;
+      if (!isReported) reporter.note(`Waiting for the helper pod ${name}: ${pods.describeWaiting(found)}`);
+      isReported = true;
+      return false;
+    };
+    const pod = await pollUntil(clock, HELPER_STARTING, () => this.#api.pod(name), isDecided);
     if (pod !== undefined && pods.isRunning(pod, container)) return name;
     throw problem(name, `the helper did not start: ${pod ? pods.describeWaiting(pod) : 'it was deleted'}`);
   }

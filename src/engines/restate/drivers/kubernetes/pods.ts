@@ -140,10 +140,32 @@ export function helperPod(pod: V1Pod, container: V1Container): V1Pod {
 }
 
 /** Explains why a pod is not running yet, as far as its status says. */
-export function describeWaiting({ status }: V1Pod): string {
+export function describeWaiting(pod: V1Pod): string {
+  const { spec, status } = pod;
+  if (isIgnored(pod))
+    return `the kubelet of ${spec?.nodeName} has not accepted it, so that machine may be down`;
   const waiting = status?.containerStatuses?.find(({ state }) => state?.waiting)?.state?.waiting;
   const condition = status?.conditions?.find((one) => one.status === 'False' && one.message);
   return waiting?.message ?? waiting?.reason ?? condition?.message ?? status?.phase ?? 'Pending';
+}
+
+/** The scheduler's words for a volume that no working machine can mount. They differ between versions. */
+const VOLUME_OUT_OF_REACH =
+  /volume node affinity conflict|PersistentVolume's node affinity|no available volume zone|persistentvolume(claim)? "[^"]*" not found/;
+
+/** Whether a pod waits for a volume in a lost zone or on a lost machine, rather than for capacity or for its image. */
+export function isVolumeOutOfReach(pod: V1Pod): boolean {
+  const scheduling = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
+  return (
+    isIgnored(pod) || (scheduling?.status === 'False' && VOLUME_OUT_OF_REACH.test(scheduling.message ?? ''))
+  );
+}
+
+/** A kubelet sets the start time as soon as it accepts a pod, before it mounts volumes or pulls images. */
+function isIgnored({ spec, status }: V1Pod): boolean {
+  return (
+    spec?.nodeName !== undefined && status?.startTime === undefined && status?.containerStatuses === undefined
+  );
 }
 
 /** The first words of a `kubectl` command for the configured namespace. */

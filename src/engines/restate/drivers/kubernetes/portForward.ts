@@ -67,7 +67,10 @@ export class PortForwards {
     if (configured !== undefined && isIP(host) === 0) return podName(configured);
     if (this.#listing === undefined || this.#clock.now() > this.#listing.at + LISTING_MS)
       this.#listing = { at: this.#clock.now(), pods: this.#api.pods() };
-    return findPodAt(await this.#listing.pods, host)?.metadata?.name;
+    const pods = await this.#listing.pods;
+    // A configured IP address stands for its node, whose pod may have been recreated with another one since.
+    const own = configured && pods.find(({ metadata }) => metadata?.name === podName(configured));
+    return (own ?? findPodAt(pods, host))?.metadata?.name;
   }
 
   #listener(pod: string, port: number): Promise<Server> {
