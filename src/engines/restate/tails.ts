@@ -47,29 +47,49 @@ export async function findTail(
   const base = { logId };
   let refused = '';
   for (;;) {
-    let detail: string | undefined;
+    let last: Pick<LogTail, 'detail' | 'isUnknown'>;
     try {
       const { state, lsn } = await deps.cluster.findTail(Number(logId));
       const answer = state === 'open' ? await askPartition(deps, Number(logId)) : undefined;
       if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
-      detail =
-        answer === undefined
-          ? `sealed at ${lsn}${refused}`
-          : `open at ${lsn}, but partition ${logId} ${answer.state === 'no' ? 'does not answer calls' : 'could not be called'}: ${answer.detail}`;
+      last =
+        answer === undefined ? { detail: `sealed at ${lsn}${refused}` } : describeOpen(logId, lsn, answer);
       // If the admin API is unreachable, waiting longer would not help.
-      if (answer?.state === 'unknown' && clock.now() > ourTurn)
-        return { ...base, tail: lsn, writable: false, detail };
+      if (answer?.state === 'unknown' && answer !== REPLICAS_UNKNOWN && clock.now() > ourTurn)
+        return { ...base, tail: lsn, writable: false, ...last };
       if (state === 'sealed' && clock.now() > ourTurn) {
         ourTurn = clock.now() + LEADERS_TURN_MS;
         refused = await extensionRefused(deps, Number(logId));
       }
     } catch (error) {
       if (!isPortError(error)) throw error;
-      detail = error.message;
+      last = { isUnknown: true, detail: `its tail could not be found: ${error.message}` };
     }
-    if (clock.now() > deadline) return { ...base, writable: false, detail };
+    if (clock.now() > deadline) return { ...base, writable: false, ...last };
     await clock.sleep(TRY_AGAIN_MS);
   }
+}
+
+function describeOpen(
+  logId: LogId,
+  lsn: bigint,
+  { state, detail }: PartitionAnswer,
+): Pick<LogTail, 'detail' | 'isUnknown'> {
+  const open = `open at ${lsn}, but partition ${logId}`;
+  return state === 'no'
+    ? { detail: `${open} does not answer calls: ${detail}` }
+    : { isUnknown: true, detail: `${open} could not be called: ${detail}` };
+}
+
+/**
+ * Describes a log that was not found writable. `refusal` is the caller's wording for a log or partition that is known
+ * not to work, and is used only if there is evidence for it.
+ */
+export function describeUnconfirmed(
+  { isUnknown, detail = 'no answer' }: Pick<LogTail, 'detail' | 'isUnknown'>,
+  refusal: string,
+): string {
+  return `${isUnknown ? 'COULD NOT BE CHECKED, and may be working' : refusal} (${detail})`;
 }
 
 /** Tries to extend the log. Returns the reason if that failed, and an empty string otherwise. */
@@ -78,12 +98,16 @@ async function extensionRefused({ cluster }: RestateDeps, logId: number): Promis
   return isPortError(error) ? `, and a new segment could not be created (${error.message})` : '';
 }
 
+/** The query fails while any node is starting, so it is worth repeating. */
+const REPLICAS_UNKNOWN: PartitionAnswer = { state: 'unknown', detail: 'no node reports its replicas' };
+
 /**
  * A partition has the same id as its log. A partition without a leader is not called, because the call would wait for
  * one.
  */
 async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
-  const replicas = (await cluster.replicas()) ?? [];
+  const replicas = await cluster.replicas();
+  if (replicas === undefined) return REPLICAS_UNKNOWN;
   if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
     return { state: 'no', detail: 'it has no active leader' };
   return await cluster.answers(partitionId);
@@ -93,6 +117,8 @@ export const logTailSchema = z.object({
   logId: logIdSchema,
   tail: positionSchema.exactOptional(),
   writable: z.boolean(),
+  /** Present if `writable` is false only because the check could not be made. */
+  isUnknown: z.literal(true).exactOptional(),
   detail: z.string().exactOptional(),
 });
 

@@ -5,6 +5,7 @@ import { DrError } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
+import { describeUnconfirmed } from '../../../engines/restate/tails.ts';
 import type { EtcdRemains } from '../../../engines/survivors.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
 import {
@@ -294,10 +295,10 @@ function writtenText(plan: RegistersPlan, applied: Omit<RegistersApplied, 'plan'
   return [
     `${plan.cluster.name} has its registers again: ${written} written, ${plan.registers.length - written} already correct.`,
     ...byLogs(
-      applied.results.map(({ logId, writable, tail, detail }) => {
+      applied.results.map(({ logId, writable, tail, ...why }) => {
         const taking =
           applied.results.length > MOST_IN_FULL ? 'accepts records' : `accepts records, its tail is ${tail}`;
-        return { logId, text: writable ? taking : `ACCEPTS NO RECORDS yet (${detail ?? 'no answer'})` };
+        return { logId, text: writable ? taking : describeUnconfirmed(why, 'ACCEPTS NO RECORDS yet') };
       }),
     ),
     ...plan.unknowns.flatMap(({ what, consequence, mayBeMissing }) =>

@@ -227,6 +227,8 @@ export const restateLogResultSchema = z.object({
   segments: z.number(),
   tail: positionSchema.exactOptional(),
   writable: z.boolean(),
+  /** Present if `writable` is false only because the check could not be made. */
+  isUnknown: z.literal(true).exactOptional(),
   detail: z.string().exactOptional(),
 });
 export type RestateLogResult = Frozen<z.infer<typeof restateLogResultSchema>>;

@@ -85,7 +85,9 @@ const restoredSchema = z.object({
   /** Whether the repository has the origin and the registers of the new cluster. */
   backedUp: z.boolean(),
   replication: replicationSchema,
-  partitions: z.array(restateLogResultSchema.pick({ logId: true, tail: true, writable: true, detail: true })),
+  partitions: z.array(
+    restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),
+  ),
   application: applicationResultSchema,
 });
 export type RestoredCluster = Frozen<z.infer<typeof restoredSchema>>;

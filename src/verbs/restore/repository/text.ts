@@ -1,5 +1,6 @@
 import { durationText } from '../../../cli/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
+import { describeUnconfirmed } from '../../../engines/restate/tails.ts';
 import { endingText, listOf, pointTitle, titleOf, truncateLines } from '../../../plans/text.ts';
 import { bytesText } from '../../../system/progress.ts';
 import { describeApplication } from '../../rebuild-metastore/restate/applicationText.ts';
@@ -60,13 +61,13 @@ export function restoredClusterText(
   const silent = partitions.filter(({ writable }) => !writable);
   return listOf(
     `${silent.length === 0 ? 'OK' : 'WARN'}: the ${plan.copy ? 'copy' : 'cluster'} is restored to ${formatTime(plan.at)}, with replication ${formatReplication(replication)}.`,
-    `${partitions.length - silent.length} of ${partitions.length} partitions answer calls.`,
+    `${partitions.length - silent.length} of ${partitions.length} partitions ${silent.some(({ isUnknown }) => isUnknown) ? 'were seen to ' : ''}answer calls.`,
     ...truncateLines(
       silent.map(
-        ({ logId, detail }) => `  Partition ${logId} does not answer yet (${detail ?? 'no answer'}).`,
+        ({ logId, ...why }) => `  Partition ${logId} ${describeUnconfirmed(why, 'does not answer yet')}.`,
       ),
     ),
-    silent.length > 0 &&
+    silent.some(({ isUnknown }) => !isUnknown) &&
       plan.destination !== undefined &&
       `Check that every node can read its snapshots from ${plan.destination}.`,
     ...describeApplication(application),

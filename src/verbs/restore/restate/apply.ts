@@ -17,7 +17,7 @@ import {
 } from '../../../engines/restate/nodeControl.ts';
 import { beginWith } from '../../../engines/restate/partitionSnapshots.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../engines/restate/patch.ts';
-import { findTail } from '../../../engines/restate/tails.ts';
+import { describeUnconfirmed, findTail } from '../../../engines/restate/tails.ts';
 import { restatePoint } from '../../../engines/restorePoints.ts';
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
@@ -302,12 +302,12 @@ function restoredRegistersText(
   const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
   return [
     `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: the cluster is as it was on ${momentText(point.at)}.`,
-    ...logs.map(({ logId, end, later, writable, detail }) =>
+    ...logs.map(({ logId, end, later, writable, ...why }) =>
       [
         `  log ${logId}: every record before ${end} is there${later > 0n ? `; ${later} later ones are left out` : ''}.`,
         writable
           ? `Partition ${logId} answers calls.`
-          : `Partition ${logId} DOES NOT ANSWER yet (${detail ?? 'no answer'}).`,
+          : `Partition ${logId} ${describeUnconfirmed(why, 'DOES NOT ANSWER yet')}.`,
       ].join(' '),
     ),
     ...listOf(

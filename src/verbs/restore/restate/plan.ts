@@ -82,7 +82,7 @@ export type HeldLog = Frozen<z.infer<typeof copiesStepSchema>>[number];
 
 /** The state of one log and its partition after the restore. */
 export const restoredLogsStepSchema = z.array(
-  restateLogResultSchema.pick({ logId: true, tail: true, writable: true, detail: true }),
+  restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),
 );
 type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
 

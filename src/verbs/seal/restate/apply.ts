@@ -3,7 +3,12 @@ import { DrError, isPortError } from '../../../core/errors.ts';
 import { toNodeId } from '../../../core/restate/values.ts';
 import { assertTakesChains, extendBehind } from '../../../engines/restate/extend.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import { findTail, type LogTail, logTailSchema } from '../../../engines/restate/tails.ts';
+import {
+  describeUnconfirmed,
+  findTail,
+  type LogTail,
+  logTailSchema,
+} from '../../../engines/restate/tails.ts';
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
@@ -111,12 +116,12 @@ function endLogText(plan: EndLogPlan): string {
   ).join('\n');
 }
 
-function endedText(plan: EndLogPlan, { tail, writable, detail }: LogTail): string {
+function endedText(plan: EndLogPlan, { tail, writable, ...why }: LogTail): string {
   if (plan.command === 'seal')
     return `Log ${plan.logId} was sealed at ${tail ?? 'the position recorded in the chain'}. It continues in a new segment with its next record.`;
   return writable
     ? `Log ${plan.logId} accepts records again; its tail is ${tail}.`
-    : `Log ${plan.logId} ACCEPTS NO RECORDS yet (${detail ?? 'no answer'}).`;
+    : `Log ${plan.logId} ${describeUnconfirmed(why, 'ACCEPTS NO RECORDS yet')}.`;
 }
 
 export const planEndLog = planner(draftEndLog, endLogSteps);
