@@ -37,6 +37,10 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   ],
   CONTRADICTION: ['The data on the servers contradicts the chain of a log.', 'Do not change anything yet.'],
   METASTORE_LOST: ['The MetaStore is gone.', 'Do not restart clients, and do not create the log again.'],
+  NODES_MOVED: [
+    'The nodes answer at new addresses, and cannot find each other.',
+    'Do not wipe any node, and do not run `restatectl provision`.',
+  ],
   METASTORE_STALE: [
     'The MetaStore holds an outdated chain.',
     'Do not restart clients, and do not reconfigure.',
@@ -121,7 +125,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'A node answers, but has not joined the cluster.',
     'Do not run `restatectl provision` because of this.',
   ],
-  STORAGE_DATA_LOSS: ['A node says that it has lost records.'],
+  STORAGE_DATA_LOSS: ['A node is marked as having lost records.', 'Do not delete its directory.'],
   REGISTERS_DIFFER: ['The nodes report contradictory information.', 'Do not change anything yet.'],
   SERVICES_MISSING: ['Some services are no longer registered.'],
   CREDENTIALS_REFUSED: ['A server refuses the credentials of this machine.', 'Do not declare it lost.'],

@@ -78,6 +78,7 @@ const CODES = {
     next: nextCommand('verify'),
     many: ({ logs }) => `The data on the servers contradicts the chains of ${logs}.`,
   },
+  NODES_MOVED: { severity: 'critical' },
   METASTORE_LOST: {
     severity: 'critical',
     playbook: 'metastore-lost',

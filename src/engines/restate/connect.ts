@@ -71,6 +71,7 @@ function openCluster(config: RestateConfig, { resolve }: Platform): GrpcRestateC
   const registers = openRegisters(config);
   return new GrpcRestateCluster({
     addresses: config.addresses,
+    nodes: config.nodes,
     requestTimeoutMs: config.timeouts.requestMs,
     tls: credentialsIn(config.tls ?? {}),
     ...omitUndefined({ dial: config.dial, resolve }),

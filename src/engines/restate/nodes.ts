@@ -159,6 +159,34 @@ export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
   });
 }
 
+/**
+ * Removes the unreachable addresses of nodes that answer elsewhere but have not joined. Such a node reports no id, so
+ * it is recognized by its configured name, or by the address that it advertises. `names` is keyed by address.
+ */
+export function withoutFormerAddresses(
+  observed: readonly NodeEvidence[],
+  names: ReadonlyMap<string, string>,
+): NodeEvidence[] {
+  const answers = observed.flatMap(({ address, answer }) =>
+    answer.kind === 'answered' ? { name: names.get(address), ...answer } : [],
+  );
+  const listed = answers.flatMap(
+    ({ caches }) => decodedOrUndefined(caches.get(NODES), decodeNodes)?.nodes ?? [],
+  );
+  const former = new Set(
+    answers
+      .filter(({ ident }) => ident.node === undefined)
+      .flatMap(({ name, ident }) => [
+        ident.advertised?.fabric,
+        ...listed.filter((node) => node.name === name).map(({ address }) => normalAddress(address)),
+      ]),
+  );
+  // An address that the configuration gives to a node stays, because that node may have taken it over and be down.
+  return observed.filter(
+    ({ address, answer }) => answer.kind === 'answered' || names.has(address) || !former.has(address),
+  );
+}
+
 function registerIn(bytes: Uint8Array): RegisterValue | undefined {
   if (bytes.byteLength === 0) return undefined;
   const decoded = decodeValue(bytes);

@@ -27,7 +27,15 @@ import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
-import { addressesIn, askDefaultFeatures, askFirstAble, observeNode, onceEach, readIdent } from './nodes.ts';
+import {
+  addressesIn,
+  askDefaultFeatures,
+  askFirstAble,
+  observeNode,
+  onceEach,
+  readIdent,
+  withoutFormerAddresses,
+} from './nodes.ts';
 import { provisionWithoutPartitions } from './provision.ts';
 import { readCapabilities } from './revive/requirements.ts';
 import {
@@ -45,6 +53,8 @@ import {
 
 interface RestateClusterOptions extends RestateClientOptions {
   readonly addresses: readonly string[];
+  /** The nodes that the configuration names. */
+  readonly nodes?: readonly { readonly name: string; readonly address: string }[];
   /** The store to use if the registers are not accessed through the nodes. It is closed with the cluster. */
   readonly registers?: RegisterStore;
   /** The nodes keep the registers in an object store. */
@@ -76,6 +86,7 @@ export class GrpcRestateCluster implements RestateCluster {
   lastChains: RegisterValue | undefined;
   readonly #client: RestateClient;
   readonly #configured: readonly string[];
+  readonly #names: ReadonlyMap<string, string>;
   readonly #requestTimeoutMs: number;
   readonly #query: Query = (text) => askTables(this.#client, this.#addresses(), text);
   /** Addresses that were learned from the nodes. */
@@ -90,6 +101,7 @@ export class GrpcRestateCluster implements RestateCluster {
     this.records = new Fabric(this.#client, CONTROL_TIMEOUT_MS);
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#configured = options.addresses.map(normalAddress);
+    this.#names = new Map(options.nodes?.map(({ name, address }) => [normalAddress(address), name]));
     const throughNodes = () =>
       options.keepsObjects === true
         ? new NodeRegisters(this.#client, () => this.#addresses(), 'object-store')
@@ -126,7 +138,7 @@ export class GrpcRestateCluster implements RestateCluster {
       }
       asked = [...found].filter((address) => !seen.has(address));
     }
-    const nodes = onceEach([...seen.values()]);
+    const nodes = withoutFormerAddresses(onceEach([...seen.values()]), this.#names);
     // Update both sets together. Otherwise a concurrent call would count a node's second address as an unreachable
     // node.
     for (const address of found) this.#found.add(address);

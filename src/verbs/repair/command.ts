@@ -10,14 +10,19 @@ import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
 import { examineCopies } from './restate/observe.ts';
+import { readDirectories } from './restate/readmit.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */
 export const repairCommand: Command<PlanApp> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return repairRestate(app, connection, options);
-  if (['remove', 'rejoin', 'restart', 'resetPartitions'].some((option) => options.texts(option).length > 0))
+  if (
+    ['remove', 'rejoin', 'readmit', 'restart', 'resetPartitions'].some(
+      (option) => options.texts(option).length > 0,
+    )
+  )
     throw usageError(
-      '--remove, --rejoin, --restart and --reset-partitions apply only to Restate. See `retire` and `admit`.',
+      '--remove, --rejoin, --readmit, --restart and --reset-partitions apply only to Restate. See `retire` and `admit`.',
     );
   const { clusterId: id, name } = connection.cluster;
   const observed = await observeCluster(connection.cluster);
@@ -54,11 +59,15 @@ export async function repairRestate(
     throw usageError('--bandwidth does not apply to Restate, whose nodes make the copies themselves.');
   const replication = replicationIn(options);
   const names = (option: string): string[] => options.texts(option).flatMap((text) => text.split(','));
-  const state = await examineCopies({ deps: restateDeps(connection), clock: connection.clock });
+  const deps = restateDeps(connection);
+  const copies = await examineCopies({ deps, clock: connection.clock });
+  const directories = await readDirectories(deps.processControl, copies, names('readmit'));
+  const state = { ...copies, directories };
   const plan = planCopies(state, {
     replace: names('replace'),
     remove: names('remove'),
     rejoin: names('rejoin'),
+    readmit: names('readmit'),
     restart: names('restart'),
     resetPartitions: names('resetPartitions'),
     ...(replication !== undefined && { replication }),

@@ -28,6 +28,11 @@ export const repair: readonly CommandSpec<App>[] = [
         'Restate: let these stopped nodes join again under their names, with empty directories',
         'repeat',
       ],
+      [
+        '--readmit <A,…>',
+        'Restate: start these nodes with their own data, after they were wrongly marked as having lost it',
+        'repeat',
+      ],
       ['--restart <A,…>', 'Restate: restart these nodes, such as after freeing a full disk', 'repeat'],
       [
         '--reset-partitions <A,…>',

@@ -70,6 +70,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: the partition snapshots were not examined, because `partitionSnapshots` is not configured or cannot be read.',
   LOG_NOT_EXAMINED:
     'Restate: a log uses a loglet that is not replicated, such as the local one. vlog-dr cannot examine or recover its records.',
+  NODES_MOVED:
+    'Restate: the nodes answer at new addresses, and the members of the built-in metadata store look for each other at the old ones.',
   ADDRESS_OUTDATED: 'Restate: the configuration lists the address of a node that has moved or was removed.',
   SERVER_UNREACHABLE_FROM_HERE:
     'A server takes part in the cluster, but this machine cannot reach it. Do not declare it lost.',
@@ -88,7 +90,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   ENSEMBLE_DEGRADED:
     'The ensemble for ZooKeeper loglets works, but some of its members do not serve clients.',
   SERVER_WAITING: 'Restate: a node is running but has not joined the cluster.',
-  STORAGE_DATA_LOSS: 'Restate: a node reports that it has lost records.',
+  STORAGE_DATA_LOSS:
+    'Restate: a node is marked as having lost records, because it was started without its log-store.',
   REGISTERS_DIFFER: 'Restate: the copies of the metadata are inconsistent with each other.',
   SERVER_STALE: 'A server missed a recovery, so an old control plane could still use it.',
   SERVER_UNADMITTED: 'A server has a new, empty store, and refuses all requests until it is admitted.',

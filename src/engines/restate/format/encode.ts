@@ -148,6 +148,7 @@ function segmentValue(segment: Segment): Value {
  * know. Each throws if the bytes cannot be decoded, so an unreadable register is never changed.
  */
 export interface NodeChange {
+  readonly address?: string;
   readonly generation?: number;
   readonly storageState?: StorageState;
   readonly workerState?: 'draining';
@@ -201,10 +202,11 @@ function withJoined(bytes: Uint8Array, all: readonly ClusterNode[]): Uint8Array 
   });
 }
 
-function changedNode(node: Fields, { generation, storageState, workerState }: NodeChange): Fields {
+function changedNode(node: Fields, { address, generation, storageState, workerState }: NodeChange): Fields {
   const [id] = listOf(node.current_generation);
   return {
     ...node,
+    ...(address !== undefined && { address }),
     ...(generation !== undefined && { current_generation: [id ?? null, BigInt(generation)] }),
     ...(workerState !== undefined && {
       worker_config: { ...recordIn(node.worker_config), worker_state: workerState },

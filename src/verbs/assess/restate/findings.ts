@@ -12,7 +12,7 @@ import { NO_LEADER } from '../../../engines/restate/observe.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
 import { ARCHIVE_CHECKS } from './archive.ts';
 import { COPY_CHECKS } from './copyFindings.ts';
-import { isDown, LOST_SERVERS, NODE_CHECKS } from './nodeFindings.ts';
+import { isDown, isStoreCutOffByMove, LOST_SERVERS, NODE_CHECKS } from './nodeFindings.ts';
 import type { Checks, RestateState } from './state.ts';
 
 /** Runs every check independently, and sorts the findings with the most severe first. */
@@ -34,6 +34,13 @@ const CHECKS: Checks = {
     const { metaStore, logServers } = state;
     if (metaStore.health !== 'lost' || isStoreHidden(state)) return undefined;
     const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
+    if (isStoreCutOffByMove(state))
+      return {
+        ...playbookFor(metaStore.kind, remembering.length > 0),
+        message:
+          'The metadata store has no leader, because its members have moved. Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
+        next: REBUILD,
+      };
     const [verb, them] = remembering.length === 1 ? ['has', 'it'] : ['have', 'them'];
     const from =
       remembering.length === 0

@@ -1,6 +1,7 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import { listed } from '../../../core/logNames.ts';
+import { normalAddress } from '../../../engines/restate/addresses.ts';
 import type { AssessedServer } from '../result.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 
@@ -25,6 +26,16 @@ export const NODE_CHECKS: Checks = {
       next: DOCTOR,
     })),
   ],
+
+  NODES_MOVED: (state) => {
+    if (!isStoreCutOffByMove(state)) return undefined;
+    const moves = state.moved.map(({ name, from, to }) => `${name} from ${normalAddress(from)} to ${to}`);
+    return {
+      servers: state.moved.map(({ name }) => name),
+      message: `Nodes have moved: ${listed(moves)}. They answer, but the members of the metadata store look for each other at the old addresses, and cannot elect a leader. Do not wipe any node. If you can make the old addresses reach the nodes again, do that, and nothing is lost. Otherwise the command rebuilds the store with the new addresses, and its plan lists any metadata that may be missing. To prevent this, let each node advertise a DNS name that stays the same.`,
+      next: nextCommand('rebuild-metastore'),
+    };
+  },
 
   CREDENTIALS_REFUSED: (state) =>
     reportAccessFailures(
@@ -66,14 +77,10 @@ export const NODE_CHECKS: Checks = {
         next: nextCommand('repair', '--restart', id),
       })),
 
-  STORAGE_DATA_LOSS: ({ logServers }) =>
+  STORAGE_DATA_LOSS: ({ logServers, hasLogStore }) =>
     logServers
       .filter(({ node }) => node?.storage === 'data-loss')
-      .map((server) => ({
-        servers: [server.id],
-        message: `${server.id} has reported that it lost its records, and Restate will not start it again under its old id. The command gives up that id, and lets the node join under the same name with an empty directory.`,
-        ...(isDown(server) && { next: nextCommand('repair', '--rejoin', server.id) }),
-      })),
+      .map((server) => ({ servers: [server.id], ...describeDataLoss(server, hasLogStore.get(server.id)) })),
 
   ADDRESS_OUTDATED: ({ outdatedAddresses }) =>
     outdatedAddresses.map(({ name, address, movedTo }) => ({
@@ -91,9 +98,30 @@ export function isDown({ state, node }: AssessedServer): boolean {
   return state === 'unreachable' && node?.signOfLife === undefined && node?.accessFailure === undefined;
 }
 
+/** Whether the built-in store has no leader while members that have moved still run their parts of it. */
+export function isStoreCutOffByMove({ metaStore, moved }: RestateState): boolean {
+  return metaStore.health === 'lost' && moved.some(({ isStoreMember }) => isStoreMember);
+}
+
+/** Any process that starts under a node's name without its data gets that node marked, so the mark proves no loss. */
+function describeDataLoss(server: AssessedServer, hasLogStore: boolean | undefined): Found {
+  const { id } = server;
+  const [readmit, rejoin] = [nextCommand('repair', '--readmit', id), nextCommand('repair', '--rejoin', id)];
+  const marked = `${id} is marked as having lost its records, and Restate will not start it again under its old id.`;
+  if (hasLogStore === true)
+    return {
+      message: `${marked} However, its directory still holds its log-store, so it was probably started without its volume, or another process was started under its name. If this is the directory that ${id} last ran with, the command sets its storage state to read-write again and starts it. If it is an older copy, run \`${rejoin}\` instead.`,
+      ...(isDown(server) && { next: readmit }),
+    };
+  return {
+    message: `${marked} The command gives up that id, and lets the node join under the same name with an empty directory. If its data still exists, for example on a volume that was not mounted, put it back and run \`${readmit}\` instead, which sets the node to read-write again.`,
+    ...(isDown(server) && { next: rejoin }),
+  };
+}
+
 function describeDown({ id, node }: AssessedServer): Found {
   if (node?.storage === 'data-loss')
-    return { message: `${id} does not answer. Restate stops a node that has lost its data.` };
+    return { message: `${id} does not answer. Restate stops a node that is marked as having lost its data.` };
   if (node?.storage === 'provisioning')
     return {
       message: `${id} does not answer, and has never stored a record as ${node.id}. Read its log. If it is a removed node that was started with its old directory, run \`${nextCommand('repair', '--rejoin', id)}\`.`,

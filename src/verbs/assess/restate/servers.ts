@@ -1,5 +1,7 @@
 import { listVersions } from '../../../core/registerSet.ts';
 import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
+import { findMovedNodes, type MovedNode } from '../../../core/restate/movedNodes.ts';
+import { isLogStoreOf } from '../../../core/restate/readmission.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt, sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
@@ -20,6 +22,9 @@ export interface NodeInfo {
     readonly address: string;
     readonly movedTo?: string;
   }[];
+  readonly moved: readonly MovedNode[];
+  /** For each node whose directory could be read: whether it holds the log-store of that node's id. */
+  readonly hasLogStore: ReadonlyMap<string, boolean>;
   /** Nodes that belong to another cluster, and whose `node-name` differs from the one configured for their address. */
   readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
   /** Nodes that should be members of the built-in metadata store, and are not. */
@@ -51,6 +56,15 @@ export async function assessNodes(
   return {
     logServers: current.map((observed) => assessServer(observed, observation, rebuilt)),
     outdatedAddresses,
+    moved: findMovedNodes(observation.evidence, rebuilt.nodes),
+    hasLogStore: new Map(
+      rebuilt.nodes.flatMap(({ id, name }) => {
+        const marker = observation.evidence.observed.find((one) => one.name === name)?.marker;
+        return marker === undefined
+          ? []
+          : [[name, isLogStoreOf(marker, id, rebuilt.identity?.fingerprint)] as const];
+      }),
+    ),
     outsideStore: rebuilt.nodes
       .filter((node) =>
         observation.evidence.observed.some(

@@ -4,6 +4,7 @@ import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
 import { listOf } from '../../../plans/text.ts';
+import { withCurrentAddresses } from './addresses.ts';
 import { storeArchived } from './archived.ts';
 import { assertAllReachable, awaitWaiting, fillStore, replaceEpochsOfNodes } from './fill.ts';
 import { storeFillers } from './messages.ts';
@@ -145,7 +146,8 @@ async function fill(
   { keep, keptAs, plan, deps, clock }: SavedInput,
   postponed: string | undefined,
 ): Promise<void> {
-  const values = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
+  const saved = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
+  const values = isProvisioned(plan) ? await withCurrentAddresses(deps.cluster, plan, saved) : saved;
   await replaceEpochsOfNodes(deps.cluster, { plan, values, clock });
   await fillStore(deps.cluster.registers, { plan, values, clock });
 }
@@ -154,7 +156,7 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
   const { store, registers } = plan;
   const writes = registers.filter(({ action }) => action === 'write');
   if (isProvisioned(plan))
-    return `Provision the store with the original nodes configuration, then write ${writes.length - 1} more registers.`;
+    return `Provision the store with the original nodes configuration and the nodes' current addresses, then write ${writes.length - 1} more registers.`;
   const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
   if (writes.length === 0) return 'Every register is already correct.';
   if (registers.every(({ before }) => before === null))

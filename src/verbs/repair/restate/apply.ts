@@ -22,6 +22,7 @@ import {
   takeOutStep,
 } from './nodeSteps.ts';
 import { draftCopies, type RestateRepairPlan } from './plan.ts';
+import { readmitStep } from './readmit.ts';
 
 const TRIMMING =
   ' Records that had a copy on a departing node are trimmed once a snapshot covers them, because a new replica would wait forever for a record that is gone. Earlier restore points can then no longer be restored.';
@@ -33,11 +34,12 @@ const TRIMMING =
  */
 function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, readonly CopiesResult[]> {
   const { replace, gone, partitions, snapshots, replication, skipsCopies } = plan;
-  const { remove = [], drain = [], rejoin = [], restart = [], resetPartitions = [] } = plan;
+  const { remove = [], drain = [], rejoin = [], readmit = [], restart = [], resetPartitions = [] } = plan;
   const copies = new StepResult<readonly CopiesResult[]>(copiesResultSchema.array());
   const rejoins = ({ name }: { readonly name: string }): boolean => rejoin.some((node) => node.name === name);
   return {
     steps: [
+      ...readmit.flatMap((node) => [stopStep(node), readmitStep(node), startStep(node), joinStoreStep(node)]),
       ...restart.flatMap((node) => [stopStep(node), startStep(node), joinStoreStep(node)]),
       ...(snapshots ? partitions : []).map((id) => snapshotStep(id, replace.length === 0)),
       ...resetPartitions.flatMap((node) => [stopStep(node), setPartitionsAsideStep(node), startStep(node)]),
@@ -89,8 +91,8 @@ function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInp
 }
 
 function describeResult(plan: RestateRepairPlan, copies: readonly CopiesResult[]): string {
-  const { remove = [], rejoin = [], restart = [], resetPartitions = [] } = plan;
-  const started = [...restart, ...resetPartitions, ...rejoin].map(({ name }) => name);
+  const { remove = [], rejoin = [], readmit = [], restart = [], resetPartitions = [] } = plan;
+  const started = [...readmit, ...restart, ...resetPartitions, ...rejoin].map(({ name }) => name);
   const removed = remove.map(({ name }) => name).filter((name) => !started.includes(name));
   const short = copies.filter(({ isWhole }) => !isWhole);
   return listOf(

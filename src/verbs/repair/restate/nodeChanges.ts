@@ -1,3 +1,4 @@
+import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { objectToGivingUp } from '../../../core/restate/signsOfLife.ts';
 import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../plans/text.ts';
@@ -9,6 +10,7 @@ export interface NodeRequest {
   readonly replace: readonly string[];
   readonly remove?: readonly string[];
   readonly rejoin?: readonly string[];
+  readonly readmit?: readonly string[];
   readonly restart?: readonly string[];
   readonly resetPartitions?: readonly string[];
 }
@@ -24,6 +26,8 @@ export interface NodeChanges {
   /** Running nodes that leave the cluster, with the addresses at which they answer. */
   readonly drain: readonly ClusterNode[];
   readonly rejoin: readonly (NodeProcess & { readonly setAside: boolean })[];
+  /** Nodes that are marked `data-loss` although they have their data, with their configured addresses. */
+  readonly readmit: readonly ClusterNode[];
   readonly restart: readonly NodeProcess[];
   readonly resetPartitions: readonly NodeProcess[];
   readonly problems: readonly string[];
@@ -32,7 +36,7 @@ export interface NodeChanges {
 /** Resolves the names of a request to node ids, and finds the reasons to refuse it. Pure. */
 export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeChanges {
   const { nodes, addresses, locations = [], controlledBy } = state;
-  const { replace, remove = [], rejoin = [], restart = [], resetPartitions = [] } = request;
+  const { replace, remove = [], rejoin = [], readmit = [], restart = [], resetPartitions = [] } = request;
   const find = (names: readonly string[]) =>
     nodes.filter(({ id, name }) => names.includes(name) || names.includes(toServerId(id)));
   const locate = ({ id, name, address }: ClusterNode): NodeProcess => ({
@@ -62,10 +66,11 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
   const unknown = [
     ...[...replace, ...remove].filter((name) => !wasRemoved(name)),
     ...rejoin.filter((name) => removed.every((place) => place.name !== name)),
+    ...readmit,
     ...restart,
     ...resetPartitions,
   ].filter((name) => find([name]).length === 0);
-  const lists = [replace, remove, rejoin, restart, resetPartitions].map(find);
+  const lists = [replace, remove, rejoin, readmit, restart, resetPartitions].map(find);
   const problems = listOf(
     ...unknown.map((name) => `There is no node ${name}.`),
     ...nodes
@@ -80,7 +85,11 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
       ),
     ...restarted
       .filter(({ storageState }) => storageState === 'disabled' || storageState === 'data-loss')
-      .map(({ name }) => `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`.`),
+      .map(
+        ({ name, storageState }) =>
+          `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`${storageState === 'data-loss' ? `, or \`--readmit ${name}\` if it still has its data` : ''}.`,
+      ),
+    ...find(readmit).flatMap((node) => objectToReturn(state, node) ?? []),
     ...controlled
       .filter((name) => controlledBy === 'tool' && locations.every((place) => place.name !== name))
       .map(
@@ -92,10 +101,24 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
     lost,
     drain: running.map((node) => ({ ...node, ...locate(node) })),
     rejoin: rejoining,
+    // The process that got the node marked has also replaced its address in the nodes configuration.
+    readmit: find(readmit).map((node) => ({
+      ...node,
+      address: locations.find(({ name }) => name === node.name)?.address ?? node.address,
+    })),
     restart: find(restart).map(locate),
     resetPartitions: find(resetPartitions).map(locate),
     problems,
   };
+}
+
+function objectToReturn({ directories, cluster }: CopiesState, node: ClusterNode): string | undefined {
+  const { name, storageState } = node;
+  if (storageState === 'disabled')
+    return `${name} was given up, and its records may since have been replaced. Use \`--rejoin ${name}\`.`;
+  if (storageState !== 'data-loss')
+    return `${name} is not marked as having lost its data. To start it, use \`--restart ${name}\`.`;
+  return objectToReadmission(node, directories?.get(name) ?? 'it was not read.', BigInt(cluster.id));
 }
 
 /** The reasons why these nodes must not be given up: they are running, or they may hold the only copy of a record. */

@@ -1,5 +1,10 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
-import type { NodeSettings, ReplicaStatus, StoreKind } from '../../../core/restate/evidence.ts';
+import type {
+  NodeSettings,
+  OfflineMarker,
+  ReplicaStatus,
+  StoreKind,
+} from '../../../core/restate/evidence.ts';
 import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, type StalledReplica } from '../../../core/restate/workingCopies.ts';
@@ -33,6 +38,8 @@ export interface CopiesState {
   readonly trimmed?: ReadonlyMap<number, bigint>;
   readonly snapshotDefects?: readonly SnapshotDefect[];
   readonly settings?: readonly NodeSettings[];
+  /** The directories of the nodes that are to be readmitted, by name. A sentence says why one could not be read. */
+  readonly directories?: ReadonlyMap<string, OfflineMarker | string>;
 }
 
 /** Some queries need a reply from every node, so one node that is busy or has just died can fail the whole query. */

@@ -35,6 +35,8 @@ export const restateRepairPlanSchema = z.strictObject({
   drain: z.array(nodeSchema.extend({ address: z.string(), isStoreMember: z.boolean() })).exactOptional(),
   /** Nodes that join again under their old name, with a new id. */
   rejoin: z.array(processSchema.extend({ setAside: z.boolean() })).exactOptional(),
+  /** Nodes that are marked `data-loss` although they have their data, and that return under their old id. */
+  readmit: z.array(nodeSchema.extend({ address: z.string() })).exactOptional(),
   restart: z.array(processSchema).exactOptional(),
   /** Nodes that are restarted without their partition stores. */
   resetPartitions: z.array(processSchema).exactOptional(),
@@ -54,7 +56,7 @@ export interface RepairRequest extends NodeRequest {
 /** Plans the repair of a Restate cluster. Pure. */
 export function draftCopies(observed: CopiesState, request: RepairRequest): Draft<RestateRepairPlan> {
   const changes = planNodeChanges(observed, request);
-  const { lost, drain, rejoin, restart, resetPartitions } = changes;
+  const { lost, drain, rejoin, readmit, restart, resetPartitions } = changes;
   const state = withoutNodes(
     observed,
     drain.map(({ id }) => id),
@@ -76,14 +78,15 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
   const movesCopies = replaced.length + drain.length + rejoin.length + resetPartitions.length > 0;
   const lacksSnapshots = (state.snapshotDefects ?? []).length > 0;
   const needsCopies = changesSettings || isShort || movesCopies || lacksSnapshots;
-  const isDone = !needsCopies && lost.length + restart.length === 0;
+  const isDone = !needsCopies && lost.length + readmit.length + restart.length === 0;
   const holders = listFutureHolders(state, changes);
   const fits = canExtend(
     replication,
     holders.map(({ id }) => id),
     holders,
   );
-  const onlyRestarts = restart.length > 0 && !movesCopies && request.replication === undefined;
+  const onlyRestarts =
+    readmit.length + restart.length > 0 && !movesCopies && request.replication === undefined;
   const onlyRemoves =
     (request.remove ?? []).length > 0 && drain.length + rejoin.length + resetPartitions.length === 0;
   const skipsCopies = !isDone && (!needsCopies || onlyRestarts || (onlyRemoves && !fits));
@@ -120,7 +123,10 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     problems,
     needs: [],
     given: [],
-    assumptions: [],
+    assumptions: readmit.map(
+      ({ name }) =>
+        `The directory of ${name} is the one that it last ran with, and not an older copy. An older copy lacks records that ${name} acknowledged, and Restate could end a log before them.`,
+    ),
     replication,
     changesSettings,
     partitions,
@@ -130,6 +136,9 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ...(lost.length + drain.length > 0 && { remove: named([...lost, ...drain]) }),
     ...(drain.length > 0 && { drain: drained }),
     ...(rejoin.length > 0 && { rejoin }),
+    ...(readmit.length > 0 && {
+      readmit: readmit.map(({ id, name, address }) => ({ id: toServerId(id), name, address })),
+    }),
     ...(restart.length > 0 && { restart }),
     ...(resetPartitions.length > 0 && { resetPartitions }),
     ...(skipsCopies && { skipsCopies }),
@@ -149,7 +158,7 @@ function chooseReplication({ chains, table, nodes, answering, settings = [] }: C
 /** The nodes that will store records once the plan has started and restarted its nodes. */
 function listFutureHolders(
   state: CopiesState,
-  { lost, rejoin, restart, resetPartitions }: NodeChanges,
+  { lost, rejoin, readmit, restart, resetPartitions }: NodeChanges,
 ): ClusterNode[] {
   const restarted = [...restart, ...resetPartitions].map(({ name }) => name);
   const staying = state.nodes.filter(
@@ -171,7 +180,11 @@ function listFutureHolders(
       metadataState: 'provisioning',
     }),
   );
-  return [...staying, ...joining];
+  return [
+    ...staying,
+    ...readmit.map((node) => ({ ...node, storageState: 'read-write' as const })),
+    ...joining,
+  ];
 }
 
 function describeFailedStorage({ name }: ClusterNode): string {

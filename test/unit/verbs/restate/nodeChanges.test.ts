@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { NODES } from '../../../../src/core/restate/values.ts';
+import type { OfflineMarker } from '../../../../src/core/restate/evidence.ts';
+import { NODES, type StorageState } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { removeNodes } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
@@ -140,5 +141,38 @@ describe('copies that exist but do not work', () => {
     const settings = ALL.map((nodeId) => ({ nodeId, etcd: [], defaultReplication: { node: 3 } }));
     expect(plan(ALL, {}, { settings }).replication).toEqual({ node: 3 });
     expect(plan([1, 2], {}, { settings }).replication).toEqual(REPLICATION);
+  });
+});
+
+describe('readmitting a node that is marked as having lost its data', () => {
+  const marked = (directory: OfflineMarker | string, storageState: StorageState = 'data-loss') =>
+    plan(
+      [1, 2],
+      { readmit: ['n3'] },
+      { nodes: [node(1), node(2), { ...node(3), storageState }], directories: new Map([['n3', directory]]) },
+    );
+
+  test('keeps its id if its directory holds its log-store', () => {
+    expect(marked({ nodeId: 3, fingerprint: 7n })).toMatchObject({
+      decision: 'apply',
+      steps: 'stop n3, readmit N3, start n3, await n3 in the store',
+    });
+  });
+
+  test.each([
+    ['an empty directory', { fingerprint: 7n }, 'does not hold the log-store'],
+    ['the log-store of another node', { nodeId: 2, fingerprint: 7n }, 'does not hold the log-store'],
+    ['the log-store of another cluster', { nodeId: 3, fingerprint: 8n }, 'does not hold the log-store'],
+    ['a directory that cannot be read', 'it is on another host.', '--nodes N3 --storage-state read-write'],
+  ])('is refused with %s', (_, directory, reason) => {
+    expect(marked(directory)).toMatchObject({
+      decision: 'refuse',
+      problems: expect.stringContaining(reason),
+    });
+  });
+
+  test('is refused if the node was given up, or is not marked', () => {
+    expect(marked({ nodeId: 3 }, 'disabled').problems).toContain('--rejoin n3');
+    expect(marked({ nodeId: 3 }, 'read-write').problems).toContain('--restart n3');
   });
 });
