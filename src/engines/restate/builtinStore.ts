@@ -8,7 +8,7 @@ import { normalAddress } from './addresses.ts';
 import type { RestateClient } from './client.ts';
 import { decodedOrUndefined, decodeNodes } from './format/decode.ts';
 import { NodeRegisters, SERVER } from './nodeRegisters.ts';
-import { answering } from './nodes.ts';
+import { addressesIn, answering, observeNode } from './nodes.ts';
 
 interface StatusReply {
   readonly status: string;
@@ -84,9 +84,23 @@ export class BuiltinStore extends NodeRegisters {
    * nothing.
    */
   async #pastElections<T>(read: () => Promise<T>): Promise<T> {
-    const isRetryable = async (error: unknown) =>
-      isPortError(error, 'unavailable', 'notFound') && isElecting(await this.#statuses());
+    const isRetryable = async (error: unknown) => {
+      if (!isPortError(error, 'unavailable', 'notFound')) return false;
+      const statuses = await this.#statuses();
+      return isElecting(statuses) && !(await this.#haveAllMoved(statuses));
+    };
     return await retry(systemClock, ELECTION, read, isRetryable);
+  }
+
+  /** Members that all advertise addresses which their nodes configuration lacks can never reach each other. */
+  async #haveAllMoved(statuses: readonly Asked[]): Promise<boolean> {
+    for (const { address } of statuses.filter(({ reply }) => reply !== undefined)) {
+      const { answer } = await observeNode(this.client, address);
+      if (answer.kind !== 'answered' || answer.ident.node !== undefined) return false;
+      const [advertised, listed] = [answer.ident.advertised?.fabric, addressesIn(answer.caches)];
+      if (advertised === undefined || listed.length === 0 || listed.includes(advertised)) return false;
+    }
+    return true;
   }
 
   #statuses(addresses = this.addresses()): Promise<Asked[]> {

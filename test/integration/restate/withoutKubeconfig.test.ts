@@ -7,16 +7,7 @@ let sandbox: CliSandbox;
 afterEach(() => sandbox?.down());
 
 test('backups need no Kubernetes credentials when the nodes are dialled directly', async () => {
-  sandbox = await CliSandbox.up(
-    '--driver',
-    'restate',
-    '--servers',
-    '2',
-    '--logs',
-    '1',
-    '--repo',
-    'file:///REPO',
-  );
+  sandbox = await CliSandbox.up('--driver', 'restate', '--logs', '1', '--repo', 'file:///REPO');
   const { localRunDir: _, ...config } = parse(await sandbox.text('vlog-dr.yaml'));
   const file = sandbox.file('follower.yaml');
   const configure = (portForward: boolean) => {
