@@ -43,19 +43,25 @@ export class EnsembleSplit extends PortError {
 
 /** How many more members may fail before the ensemble has no quorum. It is negative if the quorum is already lost. */
 export function spareMembers(members: readonly EnsembleMember[]): number {
-  const serving = members.filter(({ problem }) => problem === undefined).length;
-  return serving - (Math.floor(members.length / 2) + 1);
+  const voters = members.filter(({ mode }) => mode !== 'observer');
+  const serving = voters.filter(({ problem }) => problem === undefined).length;
+  return serving - (Math.floor(voters.length / 2) + 1);
 }
 
-/** Describes the members that do not serve clients, and the margin that is left. Returns `undefined` if all serve. */
+/**
+ * Describes the members that do not serve clients or have no vote, and the margin that is left. Returns `undefined` if
+ * there are none.
+ */
 export function describeDegraded(members: readonly EnsembleMember[]): string | undefined {
-  const failed = members.flatMap(({ address, problem }) =>
-    problem === undefined ? [] : `${address}: ${problem}`,
-  );
+  const failed = members.flatMap(({ address, problem, mode }) => {
+    const reason = problem ?? (mode === 'observer' ? 'an observer, which has no vote' : undefined);
+    return reason === undefined ? [] : `${address}: ${reason}`;
+  });
   if (failed.length === 0) return undefined;
   const spare = spareMembers(members);
   const margin = spare > 0 ? `${spare + 1} more members fail` : 'one more member fails';
-  return `${members.length - failed.length} of ${members.length} members serve clients (${failed.join('; ')}), and it loses its quorum if ${margin}`;
+  const work = members.some(({ mode }) => mode === 'observer') ? 'vote' : 'serve clients';
+  return `${members.length - failed.length} of ${members.length} members ${work} (${failed.join('; ')}), and it loses its quorum if ${margin}`;
 }
 
 /** Whether a loglet is known to be a ZooKeeper loglet. */

@@ -29,15 +29,17 @@ export class ZooKeeper {
     this.#options = options;
   }
 
-  /** `settings` are additional lines for zoo.cfg. */
+  /** `settings` are additional lines for zoo.cfg. `observer` is the index of a member that has no vote. */
   static async start({
     members = 1,
     settings = [],
     maxBufferBytes,
+    observer,
   }: {
     members?: number;
     settings?: readonly string[];
     maxBufferBytes?: number;
+    observer?: number;
   } = {}): Promise<ZooKeeper> {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-zookeeper-'));
     const ports = await freePorts(members * 3);
@@ -45,7 +47,11 @@ export class ZooKeeper {
       const [port = 0, peerPort = 0, electionPort = 0] = ports.slice(index * 3);
       return { port, peerPort, electionPort };
     });
-    const zookeeper = new ZooKeeper(dir, all, { extraSettings: settings, maxBufferBytes });
+    // A later line of zoo.cfg replaces an earlier one with the same key.
+    const roles = all.flatMap(({ peerPort, electionPort }, index) =>
+      index === observer ? `server.${index + 1}=127.0.0.1:${peerPort}:${electionPort}:observer` : [],
+    );
+    const zookeeper = new ZooKeeper(dir, all, { extraSettings: [...settings, ...roles], maxBufferBytes });
     await zookeeper.begin(...all.keys()).catch(async (error: unknown) => {
       await zookeeper.stop();
       throw error;

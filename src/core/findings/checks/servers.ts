@@ -85,7 +85,10 @@ const ensembleDegraded: Check = ({ servers, ensembleMembers = [] }) => {
   const degraded = describeDegraded(ensembleMembers);
   return [...servers.values()].flatMap(({ server, state }) => {
     if (degraded === undefined || server.kind !== 'zookeeper' || state !== 'ok') return [];
-    const message = `${nameOf(server)} is degraded: ${degraded}. Start or replace the failed members.`;
+    const remedy = ensembleMembers.some(({ problem }) => problem !== undefined)
+      ? 'Start or replace the failed members.'
+      : 'Make each observer a participant, or remove it from the URL.';
+    const message = `${nameOf(server)} is degraded: ${degraded}. ${remedy}`;
     return [{ code: 'ENSEMBLE_DEGRADED' as const, serverIds: [server.serverId], message }];
   });
 };

@@ -17,7 +17,10 @@ export async function checkHealth(
   ]);
   const members = statuses.map(({ server, status }) => describeMember(server, status, problem === undefined));
   if (problem !== undefined) return { health: 'lost', members };
-  return { health: members.every(({ state }) => state === 'ok') ? 'ok' : 'degraded', members };
+  return {
+    health: members.every(({ state, isVoter }) => state === 'ok' && isVoter !== false) ? 'ok' : 'degraded',
+    members,
+  };
 }
 
 /**
@@ -55,6 +58,7 @@ function describeMember(server: ZooKeeperServer, status: ServerStatus, othersSer
         detail: `ZooKeeper ${status.version}, ${status.mode}`,
         clusterId: identifyCluster(server, status) ?? '',
         revision: String(status.zxid),
+        ...(status.mode === 'observer' && { isVoter: false }),
       };
   }
 }
