@@ -42,12 +42,17 @@ async function findUnfinished(context: Context, step: RunStep): Promise<string |
     ({ command }) => step.review === undefined && runner.plans(command),
   );
   if (changes.length === 0) return undefined;
-  const failed = changes.find(({ exit }) => exit !== 0);
-  if (failed === undefined && didSomething(context, step)) return undefined;
+  // A command also exits with 3 after it has done its work with a risk that the operator accepted.
+  const failed = changes.find(
+    ({ exit, item }) => exit !== 0 && progress.consents(step.id, item).length === 0,
+  );
+  const hasActed = didSomething(context, step);
+  if (failed === undefined && hasActed) return undefined;
   const { findings } = await runner.observe();
   const left = findings.find(({ code }) => step.when?.finding?.includes(code));
   if (left !== undefined) return `${left.code} remains: ${left.message}`;
-  return failed && `\`vlog-dr ${shellText(failed.command)}\` ended with exit code ${failed.exit}.`;
+  if (failed === undefined || hasActed) return undefined;
+  return `\`vlog-dr ${shellText(failed.command)}\` changed nothing, and ended with exit code ${failed.exit}.`;
 }
 
 /** Whether the step did any work. A plan with nothing to do has no run. */

@@ -93,6 +93,10 @@ describe('the report of a run that reached its end', () => {
     expect(text).not.toContain('All steps were completed');
   });
 
+  it('points to the output of a command that reached its goal with a warning', async () => {
+    expect(await report(3, [], 'run')).toContain('DONE, WITH WARNINGS.');
+  });
+
   it.each([
     ['made the copies', 'run', '| done |'],
     ['found them already made', undefined, '| already so |'],
