@@ -1,8 +1,10 @@
+import { listed } from '../repository/Repository.ts';
 import { type LockScope, lockNewestMoment } from '../repository/restateRecords/locks.ts';
 import { lockNewestBackup } from '../repository/snapshots/locks.ts';
 import { dataDeps, setBackupDeps } from './backups.ts';
 import type { AnyConnection } from './connection.ts';
 import { takeSet } from './restate/backup.ts';
+import { configPrefix } from './restate/savedConfig.ts';
 
 /** Extends the locks of all objects that the cluster's newest backup needs. Without Object Lock, it does nothing. */
 export async function extendLocks(connection: AnyConnection, scope: LockScope = {}): Promise<void> {
@@ -11,4 +13,6 @@ export async function extendLocks(connection: AnyConnection, scope: LockScope = 
   const { cluster, backups, expected } = setBackupDeps(connection);
   const fingerprint = expected.fingerprint ?? (await takeSet(cluster, expected)).owner.fingerprint;
   await lockNewestMoment(backups, fingerprint, scope);
+  const configs = await listed(backups.repository, configPrefix(fingerprint), (key) => key);
+  await backups.repository.locks?.extend(configs.slice(-1));
 }

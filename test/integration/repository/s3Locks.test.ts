@@ -1,21 +1,20 @@
 import { writeFile } from 'node:fs/promises';
-import { DeleteObjectCommand, HeadObjectCommand, PutObjectCommand, type S3Client } from '@aws-sdk/client-s3';
+import { DeleteObjectCommand, PutObjectCommand, type S3Client } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { chainDigest } from '../../../src/core/chain.ts';
 import { openFileRepository } from '../../../src/repository/file.ts';
 import type { Repository } from '../../../src/repository/Repository.ts';
 import { lockNewestMoment } from '../../../src/repository/restateRecords/locks.ts';
-import { openS3Repository } from '../../../src/repository/s3.ts';
-import type { Retention } from '../../../src/repository/s3Failures.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
 import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { longChain, longer } from '../../support/longChains.ts';
-import { MemoryRepository } from '../../support/memory/repository.ts';
 import { describeWith } from '../../support/programs.ts';
+import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';
 import { SampleArchive } from '../../support/restate/sampleArchive.ts';
+import { newLockedBucket } from '../../support/s3/lockedBucket.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';
 import { collect, fixedParts } from '../../support/snapshots.ts';
 
@@ -38,31 +37,8 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
     await s3?.stop();
   });
 
-  async function newBucket() {
-    const Bucket = await s3.newBucket({ objectLock: true });
-    const address = { url: `s3://${Bucket}`, endpoint: s3.endpoint, region: s3.region };
-    const open = async (days?: number, mode: Retention['mode'] = 'compliance') => {
-      const retention = days !== undefined && { retention: { mode, days } };
-      const repository = await openS3Repository(address.url, { ...address, ...retention });
-      onTestFinished(() => repository.close());
-      return repository;
-    };
-    const countLockedDays = async (Key: string) => {
-      const { ObjectLockRetainUntilDate: until } = await client.send(new HeadObjectCommand({ Bucket, Key }));
-      return until === undefined ? 0 : (until.getTime() - Date.now()) / DAY;
-    };
-    /** Copies the objects that are still locked in 29 days. */
-    const copySurvivors = async (target: Repository = new MemoryRepository()) => {
-      const plain = await open();
-      for (const key of await collect(plain.list('')))
-        if ((await countLockedDays(key)) > 29) await target.put(key, (await plain.get(key)) ?? Buffer.of());
-      return target;
-    };
-    return { Bucket, address, open, countLockedDays, copySurvivors };
-  }
-
   test('an extended object stays readable behind a delete marker or a later version, whatever its age', async () => {
-    const { Bucket, open } = await newBucket();
+    const { Bucket, open } = await newLockedBucket(s3);
     const plain = await open();
     for (const key of ['deleted', 'overwritten', 'expired']) await plain.putIfAbsent(key, Buffer.from(key));
     await (await open(1)).locks?.extend(['deleted', 'overwritten', 'missing']);
@@ -78,7 +54,7 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
   });
 
   test('extends the hidden version rather than the one on top of it', async () => {
-    const { Bucket, open, countLockedDays } = await newBucket();
+    const { Bucket, open, countLockedDays } = await newLockedBucket(s3);
     await (await open(1)).putIfAbsent('k', Buffer.from('ours'));
     const { VersionId } = await client.send(new PutObjectCommand({ Bucket, Key: 'k', Body: 'other' }));
     await (await open(30)).locks?.extend(['k']);
@@ -90,14 +66,14 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
     ['governance', 'compliance'],
     ['compliance', 'governance'],
   ] as const)('extends a %s lock after a change to %s mode, and never shortens it', async (before, after) => {
-    const { open, countLockedDays } = await newBucket();
+    const { open, countLockedDays } = await newLockedBucket(s3);
     await (await open(1, before)).putIfAbsent('k', Buffer.from('x'));
     for (const days of [30, 2]) await (await open(days, after)).locks?.extend(['k']);
     expect(await countLockedDays('k')).toBeGreaterThan(30);
   });
 
   test.each([-10, 10])("locks by the store's clock if this machine's is wrong by %d days", async (days) => {
-    const { open, countLockedDays } = await newBucket();
+    const { open, countLockedDays } = await newLockedBucket(s3);
     const repository = await open(30);
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + days * DAY });
     onTestFinished(() => void vi.useRealTimers());
@@ -108,7 +84,7 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
   });
 
   test('a signed snapshot of a long chain outlasts the locks that its parts first had', async () => {
-    const { open, copySurvivors } = await newBucket();
+    const { open, copySurvivors } = await newLockedBucket(s3);
     const { key } = PrivateKey.generate();
     const inside = (inner: Repository) =>
       new Snapshots({ ...fixedParts, repository: new SignedRepository(inner, { trusted: [key], own: key }) });
@@ -121,7 +97,7 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
   });
 
   test("a Restate restore point outlasts the locks that its base's chunks first had", async () => {
-    const { open, copySurvivors } = await newBucket();
+    const { open, copySurvivors } = await newLockedBucket(s3);
     await new SampleArchive(await open(1)).addBase(20);
     await new SampleArchive(await open(30)).addBase(20, { begunAt: 19, isPoint: true });
     const left = new SampleArchive(await copySurvivors());
@@ -130,7 +106,7 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
   });
 
   test('the newest moment of a Restate archive and its registers outlast their first locks', async () => {
-    const { open, copySurvivors } = await newBucket();
+    const { open, copySurvivors } = await newLockedBucket(s3);
     const old = new SampleArchive(await open(1));
     await old.addHistory(1, 0, 31n);
     await old.addBase(1);
@@ -142,7 +118,7 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
   });
 
   test('a prune leaves old objects alone while their extended locks last', async () => {
-    const { open } = await newBucket();
+    const { open } = await newLockedBucket(s3);
     const old = new SampleArchive(await open());
     await old.addHistory(1, 0, 31n);
     await old.addBase(5);
@@ -155,9 +131,10 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
 
   test.each([
     ['backup', '--data'],
+    ['backup', '--follow'],
     ['restore-point', 'create'],
   ])('`%s %s` locks all that a native cluster needs, although nothing has changed', async (...command) => {
-    const { address, copySurvivors } = await newBucket();
+    const { address, copySurvivors } = await newLockedBucket(s3);
     const sandbox = await CliSandbox.up('--servers', '1');
     onTestFinished(() => sandbox.down());
     const configure = async (repository: object) => {
@@ -168,7 +145,11 @@ describeWith('s3', 'the locks of objects that a new backup reuses', () => {
     const lockedFor = (days: number) => configure({ ...address, retention: { mode: 'compliance', days } });
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '20', '--reconfigure-every', '8');
     await sandbox.must(0, 'backup', '--data', ...(await lockedFor(1)));
-    await sandbox.must(0, ...command, ...(await lockedFor(30)));
+    const longPeriod = await lockedFor(30);
+    if (command[1] === '--follow') {
+      const follower = new DataFollowerProcess(sandbox.file('own.yaml'));
+      await follower.until('following').finally(() => follower.stop());
+    } else await sandbox.must(0, ...command, ...longPeriod);
 
     const url = `file://${sandbox.file('survivors')}`;
     await copySurvivors(await openFileRepository(url, { create: true }));

@@ -1,12 +1,15 @@
 import { writeFile } from 'node:fs/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { openFileRepository } from '../../../src/repository/file.ts';
 import { newIdentity } from '../../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { needs } from '../../support/programs.ts';
 import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';
 import { shareSandbox } from '../../support/restate/sharedSandbox.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
+import { keysWith } from '../../support/restateRecords.ts';
+import { newLockedBucket } from '../../support/s3/lockedBucket.ts';
 import { startS3 } from '../../support/s3/s3.ts';
 
 let sandbox: RestateSandbox;
@@ -62,3 +65,29 @@ test.runIf(needs('s3'))('a prune leaves locked objects alone instead of failing'
   expect(await cli.json(0, ...prune)).toMatchObject({ restate: { deleted: [] } });
   await cli.json(0, 'backups', 'verify', '--data', ...config);
 });
+
+test.runIf(needs('s3'))(
+  'a new backup can be restored after the first locks of its objects have ended',
+  async () => {
+    const { cli } = sandbox;
+    const s3 = await startS3();
+    vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.secretAccessKey);
+    const { address, copySurvivors } = await newLockedBucket(s3);
+    const config = await followInto('extended', { ...address, retention: { mode: 'compliance', days: 1 } });
+    const configure = async (repository: object) =>
+      await writeFile(
+        cli.file('extended.yaml'),
+        stringify({ ...parse(await cli.text('vlog-dr.yaml')), repository }),
+      );
+    await configure({ ...address, retention: { mode: 'compliance', days: 30 } });
+    await cli.must(0, 'backup', '--data', ...config);
+
+    const url = `file://${cli.file('survivors')}`;
+    const survivors = await copySurvivors(await openFileRepository(url, { create: true }));
+    await configure({ url });
+    expect(await keysWith(survivors, '/config/')).toHaveLength(1);
+    await cli.json(0, 'backups', 'verify', '--data', ...config);
+    expect(await cli.json(0, 'backups', 'test-restore', ...config)).toMatchObject({ ok: true, problems: [] });
+  },
+);
