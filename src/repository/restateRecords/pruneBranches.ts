@@ -1,11 +1,15 @@
+import { mapAhead } from '../../system/concurrency.ts';
 import { KnownDamage } from '../checks/KnownDamage.ts';
 import type { SetBackups } from '../registerSets.ts';
 import { type BaseRef, Bases } from '../restateBases/Bases.ts';
 import { type Branch, listAncestry } from '../restateBases/branches.ts';
 import { findRetentionClock } from '../retentionPolicy.ts';
 import { ArchiveCheck } from './check.ts';
+import { readBaseTimes } from './moments.ts';
 import { type ArchivePrune, applyArchivePrune, planArchivePrune } from './prune.ts';
 import { RecordArchive } from './RecordArchive.ts';
+
+const BASES_AHEAD = 8;
 
 /** A moment is kept if either `keepMs` or `keepBases` keeps it. Counts and ages apply to all branches together. */
 export interface BranchesPolicy {
@@ -91,7 +95,8 @@ export async function planBranchesPrune(
       : (await backups.list(current)).map(({ key, takenAt }) => ({ key, at: takenAt })),
     now,
   );
-  const byCount = keepBases === undefined ? now : (bases.at(-keepBases)?.at ?? 0);
+  const byCount =
+    keepBases === undefined ? now : ((await listMoments(backups, retained)).at(-keepBases) ?? 0);
   const branches: BranchPrune[] = [];
   let [isSuperseded, newerSets, hasNewerStoreSet] = [false, 0, false];
   for (const { fingerprint, outageMs } of retained) {
@@ -126,6 +131,20 @@ export async function planBranchesPrune(
     ...damage.map(({ key }) => `${key} is damaged, so the backups from before that restore were not found.`),
   ];
   return { branches, countedFrom, skipped };
+}
+
+/** Lists the first moment of each intact base, ascending. A base's key may hold the time of a wrong clock. */
+async function listMoments(
+  { repository }: SetBackups,
+  branches: readonly RetainedBranch[],
+): Promise<number[]> {
+  const moments: number[] = [];
+  for (const { fingerprint, bases } of branches) {
+    const store = new Bases(repository, fingerprint);
+    for await (const item of mapAhead(bases, BASES_AHEAD, (ref) => store.read(ref)))
+      if ('base' in item) moments.push(readBaseTimes(item.base).moment);
+  }
+  return moments.sort((a, b) => a - b);
 }
 
 /** An earlier branch may expire completely only if a later one can be restored with the objects that exist now. */

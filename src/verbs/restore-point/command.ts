@@ -11,7 +11,7 @@ import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
 import { type VerifiedPoint, verifyPoint } from '../restore/native/observe.ts';
-import { verifyPointData } from '../restore/repository/select.ts';
+import { findPoint, verifyPointData } from '../restore/repository/select.ts';
 import { verifyRestatePoint } from '../restore/restate/observe.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
@@ -158,11 +158,13 @@ async function verifyNative(connection: Connection, names: readonly string[]): P
 async function verifyOfRestate(connection: RestateConnection, names: readonly string[]): Promise<Verified[]> {
   const points: Verified[] = [];
   for (const wanted of names.length === 0 ? ['latest'] : names) {
-    const found = await restatePoint(connection, wanted);
-    const { id, name, at } = found.point;
+    // Like a restore, this also finds a named point of a branch that a restore has replaced.
+    const named = wanted === 'latest' ? undefined : await findPoint(connection, wanted);
+    const point = named ?? (await restatePoint(connection, wanted)).point;
+    const { id, name, at } = point;
     const check =
-      (await verifyPointData(connection, found.point)) ??
-      (await verifyRestatePoint(restateDeps(connection), found));
+      (await verifyPointData(connection, point)) ??
+      (await verifyRestatePoint(restateDeps(connection), await restatePoint(connection, wanted)));
     points.push({ id, at, ...check, ...(name !== undefined && { name }) });
   }
   return points;
