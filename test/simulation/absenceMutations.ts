@@ -52,8 +52,8 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     profiles: ['mixed'],
     edits: [
       {
-        code: 'stripes.filter(({ isSealable }) => isSealable)',
-        instead: 'stripes.filter(({ tail }) => tail > start)',
+        code: 'isSealable: isSealQuorum(quorumSystem(durability, group.map(withoutStripe)), answered),',
+        instead: 'isSealable: group.some(({ serverId }) => answered.has(serverId)),',
       },
     ],
   },
