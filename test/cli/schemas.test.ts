@@ -154,6 +154,7 @@ const ELSEWHERE = [
   'sandbox up',
   'sandbox down',
   'sandbox replace',
+  'empty-nodes',
   'keys rotate',
   'keys revoke',
   'drill run',

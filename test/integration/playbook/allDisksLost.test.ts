@@ -1,31 +1,84 @@
-import { writeFile } from 'node:fs/promises';
-import { expect, test } from 'vitest';
+import { rm, writeFile } from 'node:fs/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
+import { openSandbox, saveSandbox } from '../../../src/lab/sandbox/layout.ts';
 import { CliSandbox } from '../../support/cli.ts';
 
 const SERVERS = ['s1', 's2', 's3'];
 
-test('after all disks are lost, guide proposes a playbook that lists the restore point and refers to cluster-lost', async () => {
+async function startWithEntries(): Promise<CliSandbox> {
   const sandbox = await CliSandbox.up('--servers', String(SERVERS.length), '--repo', 'file:///REPO');
-  try {
-    await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '20');
-    await sandbox.must(0, 'restore-point', 'create', '--name', 'before-the-loss');
-    await sandbox.must(0, 'sandbox', 'wipe', ...SERVERS);
-    await sandbox.must(0, 'sandbox', 'start', ...SERVERS);
-    await sandbox.must(0, 'sandbox', 'lose-metastore');
+  onTestFinished(() => sandbox.down());
+  await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '30', '--reconfigure-every', '20');
+  return sandbox;
+}
 
-    const playbook = 'all-disks-lost';
-    const guided = await sandbox.run(['guide', '--json', '--no-input']);
-    expect(JSON.parse(guided.stdout).proposals[0]).toMatchObject({ playbook });
+async function replaceAllDisks(sandbox: CliSandbox): Promise<void> {
+  await sandbox.must(0, 'sandbox', 'wipe', ...SERVERS);
+  await sandbox.must(0, 'sandbox', 'start', ...SERVERS);
+  await sandbox.must(0, 'sandbox', 'lose-metastore');
+}
 
-    const answers = sandbox.file('answers.json');
-    await writeFile(answers, JSON.stringify({ schemaVersion: 1, playbook, answers: { disks: 'gone' } }));
-    const ran = await sandbox.run(['playbook', 'run', playbook, '--answers', answers, '--yes', '--no-input']);
-    const output = `${ran.stdout}${ran.stderr}`;
-    // The logs are not restored yet, so the run must not exit with 0.
-    expect(ran.code, output).toBe(3);
-    expect(output).toContain('before-the-loss');
-    expect(output.replace(/\s+/g, ' ')).toContain('vlog-dr playbook run cluster-lost');
-  } finally {
-    await sandbox.down();
-  }
+/** Replaces the configuration with the one in the repository, as on a machine that has never seen the cluster. */
+async function moveToNewMachine(sandbox: CliSandbox, ...flags: string[]): Promise<void> {
+  const { stateDir } = parse(await sandbox.text('vlog-dr.yaml'));
+  for (const path of ['vlog-dr.yaml', stateDir])
+    await rm(sandbox.file(path), { recursive: true, force: true });
+  await sandbox.must(0, 'init', '--from-repository', `file://${sandbox.dir}.repo`, '--yes', ...flags);
+}
+
+/** Runs the playbook that the guide proposes first, which must be the expected one. */
+async function followGuide(sandbox: CliSandbox, playbook: string, answers: object) {
+  const guided = await sandbox.run(['guide', '--json', '--no-input']);
+  expect(JSON.parse(guided.stdout).proposals[0], guided.stdout).toMatchObject({ playbook });
+  const file = sandbox.file(`${playbook}.json`);
+  await writeFile(file, JSON.stringify({ schemaVersion: 1, playbook, answers }));
+  const ran = await sandbox.run(['playbook', 'run', playbook, '--answers', file, '--yes', '--no-input']);
+  return { code: ran.code, output: `${ran.stdout}${ran.stderr}`.replace(/\s+/g, ' ') };
+}
+
+async function expectWorkingLog(sandbox: CliSandbox): Promise<void> {
+  await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
+  await sandbox.here(0, ['log', 'append', '1'], 'after the restore\n');
+}
+
+test('after all disks are lost, init and the guide restore the restore point into a cluster with a new id', async () => {
+  const sandbox = await startWithEntries();
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'restore-point', 'create', '--name', 'before-the-loss');
+  await replaceAllDisks(sandbox);
+
+  const prepared = await followGuide(sandbox, 'all-disks-lost', { disks: 'gone' });
+  // The logs are not restored yet, so the run must not exit with 0.
+  expect(prepared.code, prepared.output).toBe(3);
+  expect(prepared.output).toContain('before-the-loss');
+  expect(prepared.output).toContain('vlog-dr init --from-repository URL --new');
+
+  await moveToNewMachine(sandbox, '--new');
+  const { dir, state } = await openSandbox(sandbox.dir);
+  const clusterId = parse(await sandbox.text('vlog-dr.yaml')).cluster.id;
+  expect(clusterId).not.toBe(state.clusterId);
+  await saveSandbox({ dir, state: { ...state, clusterId } });
+  await replaceAllDisks(sandbox);
+  await followGuide(sandbox, 'server-returned', { disk: 'gone' });
+  const restored = await followGuide(sandbox, 'cluster-lost', { disks: 'gone', point: 'latest' });
+  await expectWorkingLog(sandbox).catch((cause: unknown) => {
+    throw new Error(restored.output, { cause });
+  });
+});
+
+test('without a restore point, init and the guide restore every backed-up entry in place', async () => {
+  const sandbox = await startWithEntries();
+  await sandbox.must(0, 'backup', '--data');
+  await replaceAllDisks(sandbox);
+  await moveToNewMachine(sandbox);
+
+  const { code, output } = await followGuide(sandbox, 'restore-in-place', {
+    disks: 'gone',
+    'rebuild.accept-loss.1': 'accept-loss 1',
+    'rebuild.accept-unproven.1': 'accept-unproven 1',
+    'rebuild.old-metastore-destroyed': 'old-metastore-destroyed',
+  });
+  expect(code, output).toBe(0);
+  await expectWorkingLog(sandbox);
 });

@@ -217,7 +217,7 @@ export function findObstacles({ nodes, problems }: Target, clusterName: string):
   const occupied = list(({ state }) => state === 'old data' || state === 'in use');
   if (occupied !== '')
     return listOf(
-      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. Start nodes with empty data directories.`,
+      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. Start nodes with empty data directories. If these nodes lost their disks and provisioned themselves, \`vlog-dr empty-nodes\` empties them.`,
       PROVISIONING_ADVICE,
     );
   const usable = nodes.filter(({ state }) => state !== 'silent');
