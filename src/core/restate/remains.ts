@@ -16,8 +16,8 @@ export interface OtherCluster {
   readonly mayHaveWork: boolean;
   /** The node's log-store may predate this cluster, as it does if only the metadata was lost before provisioning. */
   readonly mayHaveOldRecords: boolean;
-  /** Whether the repository holds backups of it, which shows that an operator runs it on purpose. */
-  readonly isBackedUp: boolean;
+  /** Whether an operator runs it on purpose: it was restored, or it has both services and backups. */
+  readonly isInUse: boolean;
   /** Present if it is a restore of this cluster: the time of that restore. */
   readonly restoredAt?: number;
   /** The node's own name, if the configuration has another one for its address. */
@@ -59,8 +59,8 @@ export function judgeRemains(remains: Remains): LossKind | undefined {
 
 /** A renamed node also starts empty, but its old data is then likely to be in the directory of its old name. */
 function isAccidental(other: OtherCluster, clusterName: string): boolean {
-  const { name, isBackedUp, mayHaveOldRecords, renamedTo } = other;
-  return name === clusterName && !isBackedUp && !mayHaveOldRecords && renamedTo === undefined;
+  const { name, isInUse, mayHaveOldRecords, renamedTo } = other;
+  return name === clusterName && !isInUse && !mayHaveOldRecords && renamedTo === undefined;
 }
 
 export function holdsData({ holds }: NodeContents): boolean {

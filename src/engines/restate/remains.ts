@@ -77,9 +77,8 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
   const marker = location && (await readMarker(search, location));
   if (cached !== undefined && answer.kind === 'answered') {
     const other: OtherCluster = {
-      ...(await identifyOther(search, cached.fingerprint)),
+      ...(await identifyOther(search, cached.fingerprint, answer.caches.has(SCHEMA))),
       name: cached.clusterName,
-      mayHaveWork: answer.caches.has(SCHEMA),
       mayHaveOldRecords:
         (marker !== 'none' && marker?.fingerprint === backedUp.fingerprint) ||
         (answer.ident.roles.includes('log-server') && (await mayHaveOldRecords(search, observed))),
@@ -89,8 +88,8 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
   }
   const { fingerprint, nodeId, clusterName = deps.name } = marker === 'none' ? {} : (marker ?? {});
   if (fingerprint !== undefined && fingerprint !== backedUp.fingerprint) {
-    const unexamined = { name: clusterName, mayHaveWork: true, mayHaveOldRecords: false };
-    const other = { ...(await identifyOther(search, fingerprint)), ...unexamined };
+    const unexamined = { name: clusterName, mayHaveOldRecords: false };
+    const other = { ...(await identifyOther(search, fingerprint, true)), ...unexamined };
     return { ...head, holds: 'another cluster', other };
   }
   if ((fingerprint ?? nodeId) !== undefined) return { ...head, holds: 'this cluster' };
@@ -125,11 +124,14 @@ async function readMarker(
 async function identifyOther(
   { deps: { backups }, backedUp }: Search,
   fingerprint: bigint,
-): Promise<Pick<OtherCluster, 'fingerprint' | 'isBackedUp' | 'restoredAt'>> {
-  if (backups === undefined) return { fingerprint, isBackedUp: false };
+  mayHaveWork: boolean,
+): Promise<Pick<OtherCluster, 'fingerprint' | 'mayHaveWork' | 'isInUse' | 'restoredAt'>> {
+  const head = { fingerprint, mayHaveWork };
+  if (backups === undefined) return { ...head, isInUse: false };
   for await (const { replaces, since } of listLineage(backups.repository, fingerprint))
-    if (replaces === backedUp.fingerprint) return { fingerprint, isBackedUp: true, restoredAt: since };
-  return { fingerprint, isBackedUp: (await backups.list(fingerprint)).length > 0 };
+    if (replaces === backedUp.fingerprint) return { ...head, isInUse: true, restoredAt: since };
+  // Backups alone prove nothing, because a follower without a configured fingerprint backs up any cluster.
+  return { ...head, isInUse: mayHaveWork && (await backups.list(fingerprint)).length > 0 };
 }
 
 /** How many segments of each log are looked for, both before and after the end of the backed-up chain. */

@@ -1,5 +1,6 @@
 import { momentText } from '../../cli/text.ts';
 import { nextCommand } from '../../core/commandLine.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
@@ -52,8 +53,9 @@ function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedu
   };
 }
 
-function locate({ deps }: Emptying, { name, address }: PlannedNode): NodeLocation {
-  return { ...deps.processControl.locations.find((one) => one.name === name), name, address };
+function locate({ deps }: Emptying, { name, address, dataDir }: PlannedNode): NodeLocation {
+  const configured = deps.processControl.locations.find((one) => one.name === name);
+  return { ...omitUndefined({ dataDir }), ...configured, name, address };
 }
 
 /** A saved plan may be applied after the nodes were restored, or after they have begun to serve calls. */

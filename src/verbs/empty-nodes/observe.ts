@@ -3,6 +3,7 @@ import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/remains.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/backedUp.ts';
 import type { NodeControl } from '../../engines/restate/Cluster.ts';
+import { identAt } from '../../engines/restate/nodeControl.ts';
 import { detectStoreKind, type RestateDeps } from '../../engines/restate/observe.ts';
 import { observeRemains } from '../../engines/restate/remains.ts';
 
@@ -10,6 +11,8 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;
   readonly remains: Remains;
   readonly storeKind: StoreKind;
+  /** The absolute `base-dir` of each node that reports one, by address. */
+  readonly baseDirs: ReadonlyMap<string, string>;
   /** Whether a running node reports `auto-provision = true`. */
   readonly provisionsItself: boolean;
 }
@@ -24,12 +27,18 @@ export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingSta
     });
   const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: false });
   const { controlledBy, locations } = deps.processControl;
+  const [observed, settings] = await Promise.all([deps.cluster.observe(), deps.cluster.settings()]);
+  const baseDirs = observed.flatMap(({ address }) => {
+    const { baseDir } = settings.find(({ nodeId }) => nodeId === identAt(observed, address)?.node?.id) ?? {};
+    return baseDir?.startsWith('/') ? [[address, baseDir] as const] : [];
+  });
   return {
+    baseDirs: new Map(baseDirs),
     backedUp,
     remains,
     controlledBy,
     locations,
     storeKind: detectStoreKind(deps.cluster.registers),
-    provisionsItself: (await deps.cluster.settings()).some(({ provisionsItself }) => provisionsItself),
+    provisionsItself: settings.some(({ provisionsItself }) => provisionsItself),
   };
 }

@@ -11,6 +11,8 @@ import type { EmptyingState } from './observe.ts';
 const nodeSchema = z.strictObject({
   name: z.string(),
   address: z.string(),
+  /** The directory that the node reports. It is used if the configuration names none. */
+  dataDir: z.string().exactOptional(),
   /** The cluster whose data the node holds. */
   fingerprint: z.string().regex(/^\d{1,20}$/),
   /** The node may hold records of the cluster that is to be restored, including some that the repository lacks. */
@@ -41,7 +43,7 @@ export const emptyNodesResultSchema = plannedResult(emptyNodesPlanSchema.shape, 
 export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<string>): Draft<EmptyNodesPlan> {
   const { backedUp, remains } = state;
   const occupied = remains.nodes.filter(holdsData);
-  const nodes = occupied.map((node) => planNode(node, backedUp.fingerprint));
+  const nodes = occupied.map((node) => planNode(node, state));
   const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied);
   // No consent overrides an obstacle.
   const asked = obstacles.length > 0 ? [] : nodes.map(({ name }) => name);
@@ -70,11 +72,15 @@ function toConsent(name: string): string {
   return `--set-aside ${name}`;
 }
 
-function planNode({ name, address, other }: NodeContents, own: bigint): PlannedNode {
+function planNode(
+  { name, address, other }: NodeContents,
+  { backedUp, baseDirs }: EmptyingState,
+): PlannedNode {
   return {
     name,
     address,
-    fingerprint: String(other?.fingerprint ?? own),
+    ...omitUndefined({ dataDir: baseDirs.get(address) }),
+    fingerprint: String(other?.fingerprint ?? backedUp.fingerprint),
     mayHoldOldRecords: other?.mayHaveOldRecords ?? true,
     mayHoldNewWork: other?.mayHaveWork ?? false,
   };
@@ -99,8 +105,8 @@ function findNodeObstacle(
 ): string | false {
   if (other?.restoredAt !== undefined)
     return `${name} is part of the cluster that was restored from this one at ${momentText(other.restoredAt)}. Set \`cluster.fingerprint\` to "${other.fingerprint}".`;
-  if (other !== undefined && (other.isBackedUp || other.name !== remains.clusterName))
-    return `${name} is part of cluster ${other.name} (fingerprint ${other.fingerprint}), which has ${other.isBackedUp ? 'backups of its own' : 'another name'}. Check the addresses in the configuration.`;
+  if (other !== undefined && (other.isInUse || other.name !== remains.clusterName))
+    return `${name} is part of cluster ${other.name} (fingerprint ${other.fingerprint}), which has ${other.isInUse ? 'services and backups of its own' : 'another name'}. Check the addresses in the configuration.`;
   if (other?.renamedTo !== undefined)
     return `The node at ${address} is named ${other.renamedTo}, not ${name}, and the directory of ${name} may still hold the old data. If it does not, correct the entry in \`nodes\`.`;
   const isLocated =

@@ -1,5 +1,5 @@
 import type { Cli, Files } from '../../cli/app.ts';
-import type { Options } from '../../cli/options.ts';
+import { type Options, usageError } from '../../cli/options.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { AnyConfig } from '../../engines/config/config.ts';
 import { parseConfigText } from '../../engines/config/parse.ts';
@@ -30,12 +30,15 @@ export function completeConfig(
     options.texts(name).map((given) => pathInConfig(app, options, given))[0];
   const store = omitUndefined({ endpoint: options.text('repoEndpoint'), region: options.text('repoRegion') });
   const snapshots = options.text('partitionSnapshots');
+  const usesStore = (url: string | undefined): boolean => url !== undefined && !url.startsWith('file:');
+  if (Object.keys(store).length > 0 && !usesStore(repository?.url) && !usesStore(snapshots))
+    throw usageError('--repo-endpoint and --repo-region apply only to a bucket, not to a directory.');
   const edits: ConfigEdit[] = [
     [['stateDir'], path('stateDir')],
     [['chainCacheDir'], driver === 'native' ? path('chainCache') : undefined],
     [['timeouts', 'requestMs'], options.count('requestTimeout', 1)],
-    [['partitionSnapshots'], snapshots && { url: snapshots, ...(snapshots.startsWith('s3:') && store) }],
-    ...Object.entries(repository ? store : {}).map(
+    [['partitionSnapshots'], snapshots && { url: snapshots, ...(usesStore(snapshots) && store) }],
+    ...Object.entries(usesStore(repository?.url) ? store : {}).map(
       ([key, value]): ConfigEdit => [['repository', key], value],
     ),
   ];

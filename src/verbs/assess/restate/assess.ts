@@ -101,9 +101,8 @@ async function assessOnce(
   deps: RestateDeps,
   clock: Clock,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
-  const extra = { useRepository: false, backups: [], dataDirs: [], stated: { nodes: [] } };
   const [observation, snapshotRepository, settings] = await Promise.all([
-    observeRestate(deps, { ...extra, skipsRemoteDirectories: true, limitsLogletRequests: true }),
+    observeForAssessment(deps),
     deps.cluster.snapshotRepository(),
     deps.cluster.settings(),
   ]);
@@ -178,6 +177,8 @@ async function assessOnce(
       generation: null,
     },
     ...state,
+    // The logs that such nodes report are empty or belong to another cluster, and their verdicts would mislead.
+    ...(findings.some(({ code }) => code === 'CLUSTER_LOST') && { logs: [], partitions: [] }),
     ...point,
     ...tested,
     takenAt: clock.now(),
@@ -189,6 +190,15 @@ async function assessOnce(
     verdict: clusterVerdict(state.logServers, findings),
   };
   return { assessment, observation };
+}
+
+/** If no node has the chains, the logs are judged with the newest backup, as a rebuild would judge them. */
+async function observeForAssessment(deps: RestateDeps): Promise<RestateObservation> {
+  const extra = { backups: [], dataDirs: [], stated: { nodes: [] }, skipsRemoteDirectories: true };
+  const live = await observeRestate(deps, { ...extra, useRepository: false, limitsLogletRequests: true });
+  const { sets, stored } = live.evidence;
+  if (deps.backups === undefined || stored.size === 0 || sets.some(({ chains }) => chains)) return live;
+  return await observeRestate(deps, { ...extra, useRepository: true });
 }
 
 /** Nodes keep learning new versions while the store is read, so a store that seems out of date is read once more. */

@@ -106,7 +106,7 @@ function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
     empty: 'The reachable nodes have empty disks: they hold no metadata, records or service state.',
     provisioned: `The nodes hold none of the old data, and were provisioned as a new cluster (fingerprint ${other?.fingerprint}).${other?.mayHaveWork ? ' Services are registered in it. If you created it on purpose, set `cluster.fingerprint` to it instead of restoring.' : ''}`,
     marked:
-      'Every log-server has reported that its disk is empty. The metadata store has survived, but a restore needs an empty one.',
+      'Every log-server has reported that its disk is empty. The metadata store has survived, but a restore needs an empty one, and nodes with empty directories.',
     short: `The nodes have lost records: the repository knows of later records of ${logsText(shortLogs.map(String))} than they hold.`,
   }[kind];
 }
@@ -121,13 +121,13 @@ function explainOtherCluster(
     const { code, servers, message } = finding;
     const node = nodes.find(({ name, address }) => servers?.includes(name) || servers?.includes(address));
     if (code !== 'WRONG_CLUSTER' || node?.other === undefined) return finding;
-    const { fingerprint, restoredAt, isBackedUp } = node.other;
+    const { fingerprint, restoredAt, isInUse } = node.other;
     if (restoredAt !== undefined)
       return {
         ...finding,
         message: `${node.name} is part of the cluster that was restored from this one at ${momentText(restoredAt)}. The configuration is out of date: set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the node.`,
       };
-    if (isBackedUp || dataUntil === undefined) return finding;
+    if (isInUse || dataUntil === undefined) return finding;
     const fallback = `If the old data cannot be recovered, the repository has it up to ${momentText(dataUntil)}: see \`vlog-dr empty-nodes\`.`;
     return { ...finding, message: `${message} ${fallback}` };
   });
@@ -141,8 +141,6 @@ async function findPredecessor(
   const own = observation.evidence.sets.find(({ source }) => source === 'store')?.nodes?.fingerprint;
   const isUnused = findings.some(({ code }) => code === 'SERVICES_NONE');
   if (backups === undefined || own === undefined || !isUnused) return undefined;
-  const index = findings.findIndex(({ code }) => code === 'BACKUP_MISSING');
-  if (index < 0) return undefined;
   for (const { fingerprint, name: storedName } of await listCurrentClusters(backups)) {
     if (fingerprint === own || storedName !== name) continue;
     const { dataUntil, repository } = await summarizeBackups(backups, fingerprint);
@@ -151,8 +149,7 @@ async function findPredecessor(
       'init',
       ...['--from-repository', repository, '--cluster-id', String(fingerprint), '--out', 'recovered.yaml'],
     );
-    const message = `This cluster has no services and no backup, but the repository has the data of cluster ${fingerprint}, which has the same name, up to ${momentText(dataUntil)}. If these nodes replace that cluster, set \`cluster.fingerprint\` to "${fingerprint}" or recover its configuration with the command, and assess again.`;
-    // It comes before the advice to back up, which would make the unused cluster look like the wanted one.
+    const message = `This cluster has no services, but the repository has the data of cluster ${fingerprint}, which has the same name, up to ${momentText(dataUntil)}. If these nodes replace that cluster, set \`cluster.fingerprint\` to "${fingerprint}" and assess again. The command recovers its whole configuration instead; add any \`--repo-*\` flags that the repository needs.`;
     const finding = {
       code: 'RESTORE_AVAILABLE',
       severity: 'warning',
@@ -160,7 +157,8 @@ async function findPredecessor(
       next,
       message,
     } as const;
-    return findings.toSpliced(index, 0, finding);
+    const critical = findings.filter(({ severity }) => severity === 'critical');
+    return findings.toSpliced(critical.length, 0, finding);
   }
   return undefined;
 }

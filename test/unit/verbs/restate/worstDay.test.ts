@@ -41,9 +41,9 @@ async function depsFor(cluster: RestateCluster, backups?: SetBackups): Promise<R
 }
 
 async function assess(deps: RestateDeps) {
-  const { findings, next } = await assessRestate(deps, new VirtualClock());
+  const { findings, next, logs } = await assessRestate(deps, new VirtualClock());
   const text = findings.map(({ message }) => message).join('\n');
-  return { codes: findings.map(({ code }) => code), text, next: next?.command.toString() };
+  return { codes: findings.map(({ code }) => code), text, logs, next: next?.command.toString() };
 }
 
 async function withRestoredSuccessor(): Promise<SetBackups> {
@@ -63,6 +63,7 @@ describe('assess, when the repository holds more than the nodes', () => {
   test('advises only the restore if all disks are empty', async () => {
     expect(await assess(await depsFor(waitingNodes(EMPTY)))).toMatchObject({
       codes: ['CLUSTER_LOST'],
+      logs: [],
       next: 'vlog-dr restore --to latest',
     });
   });
@@ -91,6 +92,23 @@ describe('assess, when the repository holds more than the nodes', () => {
       codes: ['CLUSTER_LOST', 'NODES_NOT_EMPTY'],
       next: 'vlog-dr empty-nodes',
     });
+  });
+
+  test('advises the restore even if a follower has backed up the new, unused cluster', async () => {
+    const backups = await backUpLab();
+    await backups.write(
+      { name: 'lab', fingerprint: NEW_FINGERPRINT },
+      clusterRegisters(NEW_FINGERPRINT),
+      'store',
+    );
+    expect((await assess(await depsFor(provisioned(), backups))).codes).toContain('CLUSTER_LOST');
+    const used = await assess(await depsFor(provisioned({ hasServices: true }), backups));
+    expect(used.codes).not.toContain('CLUSTER_LOST');
+  });
+
+  test('judges the logs with the backup if only the metadata is lost', async () => {
+    const { logs } = await assess(await depsFor(waitingNodes({ 1: 60n, 2: 60n, 3: 60n })));
+    expect(logs).toMatchObject([{ ifMetaStoreLost: { verdict: 'proven' } }]);
   });
 
   test('points to the earlier cluster if the configuration names the new, unused one', async () => {
@@ -211,6 +229,13 @@ describe('empty-nodes', () => {
     ],
   ])('refuses %s, whatever the consents', async (_, makeDeps) => {
     expect(await plan(await makeDeps())).toMatchObject({ decision: 'refuse', needs: [], actions: [] });
+  });
+
+  test('uses the directories that the nodes report', async () => {
+    const settings = async () => [{ nodeId: 2, baseDir: '/data', etcd: [], provisionsItself: true as const }];
+    const { nodes, problems } = await plan(await depsFor({ ...provisioned(), settings }));
+    expect(nodes.map(({ dataDir }) => dataDir)).toEqual([undefined, '/data', undefined]);
+    expect(problems).toEqual([expect.stringContaining('auto-provision = true')]);
   });
 
   test('has nothing to do on empty nodes', async () => {
