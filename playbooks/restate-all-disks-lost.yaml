@@ -102,6 +102,15 @@ steps:
     command: restore-point create
     ifItFails: The cluster works, but its new work is not backed up yet.
     undo: There is nothing to undo, because this step only adds a backup.
+  - do: run
+    id: backup
+    phase: reconstitution
+    title: Back up the new metadata
+    when: { finding: BACKUP_BEHIND }
+    why: The restore point has given every log a new segment. A later recovery will need that version of the metadata.
+    command: backup
+    ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
+    undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
   - Set `cluster.fingerprint` in the configurations on your other machines, and restart `vlog-dr backup --follow --data`.
   - Inform callers that their work after the restored moment is lost. Calls with an idempotency key can safely be repeated.
