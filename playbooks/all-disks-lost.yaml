@@ -52,7 +52,7 @@ steps:
 afterwards:
   - >-
     The logs are not restored yet. A restore needs a cluster with a new id, so that servers and clients of the lost cluster cannot
-    mix with it. Write its configuration with `vlog-dr init --from-repository URL --new --out new.yaml`.
+    mix with it. `vlog-dr assess` prints the command that writes its configuration, new.yaml, from the repository.
   - >-
     Start the LogServers and the MetaStore on empty directories with the new id.
     `vlog-dr guide --config new.yaml` admits the servers, and then proposes the restore.

@@ -145,7 +145,10 @@ export const emptyNodesKind: PlanKind<EmptyNodesPlan> = {
     return {
       results: { setAsideAs },
       text: listOf(
-        `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`,
+        // Only a restart shows whether the operator has run the printed commands.
+        plan.startsNodes || deps.processControl.controlledBy === 'tool'
+          ? `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`
+          : `Run the commands above, which move the data of ${names} into the subdirectory ${setAsideAs}.`,
         !plan.startsNodes &&
           'The nodes are stopped. Give them an empty metadata store and `auto-provision = false`, and start them.',
       ).join('\n'),

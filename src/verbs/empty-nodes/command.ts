@@ -10,7 +10,7 @@ export const emptyNodesCommand: Command<PlanApp> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine !== 'restate')
     throw usageError(
-      '`empty-nodes` applies only to Restate. A native cluster is restored onto servers with a new cluster id: see `vlog-dr init --from-repository URL --new`.',
+      '`empty-nodes` applies only to Restate. For a native cluster, `vlog-dr guide` prepares the restore.',
     );
   const observed = await observeForEmptying(restateDeps(connection));
   const named = options.texts('setAside').flatMap((text) => text.split(','));

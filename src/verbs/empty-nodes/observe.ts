@@ -23,7 +23,7 @@ export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingSta
     throw new DrError('E_CONFIG', {
       message:
         'Nodes are emptied only for a restore, and no cluster to restore is known. Nothing was changed.',
-      hint: 'Set `repository` and `cluster.fingerprint` in the configuration, or recover it with `vlog-dr init --from-repository URL`.',
+      hint: 'Set `repository` and `cluster.fingerprint` in the configuration to those of the lost cluster.',
     });
   const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: false });
   const { controlledBy, locations } = deps.processControl;

@@ -71,7 +71,7 @@ async function draftFromBackup(app: Cli, options: Options, { cluster, access }: 
   if (cluster.nodes === undefined)
     throw new DrError('E_CONFIG', {
       message: `${access.url} holds no readable configuration for cluster ${cluster.id}. No file was written.`,
-      hint: 'For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the identity (`--repo-identity`). Otherwise describe the servers with `vlog-dr init --address URL` or `vlog-dr init --new`, and pass `--repository`.',
+      hint: 'For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the identity (`--repo-identity`). Otherwise describe the servers with `--address` or `--new`, and pass `--repository` instead of `--from-repository`.',
     });
   const { clusterName, fingerprint, nodes: all } = cluster.nodes;
   const nodes = all.map(({ name, address }) => ({ name, address: address.replace(/\/+$/, '') }));

@@ -52,7 +52,8 @@ test('after all disks are lost, init and the guide restore the restore point int
   // The logs are not restored yet, so the run must not exit with 0.
   expect(prepared.code, prepared.output).toBe(3);
   expect(prepared.output).toContain('before-the-loss');
-  expect(prepared.output).toContain('vlog-dr init --from-repository URL --new');
+  const { stdout } = await sandbox.must(3, 'assess', '--json');
+  expect(stdout).toContain(`vlog-dr init --from-repository file://${sandbox.dir}.repo --new`);
 
   await moveToNewMachine(sandbox, '--new');
   const { dir, state } = await openSandbox(sandbox.dir);

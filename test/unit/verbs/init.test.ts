@@ -59,7 +59,7 @@ async function runInit(values: Readonly<Record<string, unknown>>, repository?: R
   const app = {
     flags: { yes: true },
     clock,
-    random: { uuid: () => '11111111-1111-4111-8111-111111111111' },
+    random: { uuid: () => '00000000-0000-4000-8000-00000000abcd' },
     out: { result: () => {} },
     reporter: {
       warn: (text: string) => seen.warnings.push(text),
