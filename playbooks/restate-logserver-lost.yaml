@@ -55,6 +55,9 @@ steps:
       Start restate-server on the unreachable nodes, with their original directories and names.
       If a machine is dead but its disk is intact, mount the disk on another machine,
       and start the node there with its original advertised address.
+      Restate stops a node that `vlog-dr assess` reports with STORAGE_DATA_LOSS.
+      If such a node has the directory that it last ran with, start it with:
+        vlog-dr repair --readmit NAME --apply
     check: { not: { finding: [SERVER_UNREACHABLE, LOGLET_UNSEALABLE] } }
     ifItFails: Nothing was changed. The logs are still waiting for the nodes.
     undo: There is nothing to undo.

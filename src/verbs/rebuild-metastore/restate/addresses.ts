@@ -10,7 +10,7 @@ import type { RegistersPlan } from './schema.ts';
 /**
  * Puts the addresses that the waiting nodes advertise into the nodes configuration of a new built-in store. The store
  * admits a second member before that node has recorded its address. With an old address, the store would then lose its
- * majority for good. The addresses are read now and not at planning time, because a pod that the rebuild has restarted
+ * majority permanently. The addresses are read now and not at planning time, because a pod that the rebuild has restarted
  * may have moved again.
  */
 export async function withCurrentAddresses(
