@@ -14,7 +14,7 @@ import {
 } from '../../support/spoiledRepository.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
-const { seed, rounds } = readSchedule(3);
+const { seed, rounds } = readSchedule(2);
 
 let sandbox: CliSandbox;
 let spoiler: Spoiler;

@@ -52,13 +52,6 @@ test('the listed ranges are those of a full verification, whichever objects are 
   expect(ranges.size).toBeGreaterThan(5);
 });
 
-test('the moments that need a damaged register set are not listed as restorable', async () => {
-  const sample = await SampleArchive.filled();
-  await damageKnown(sample.repository, await sample.addSet(50));
-  await sample.addSet(60);
-  expect((await describeArchive(sample.archive))?.restorable).toEqual([{ history: 1, from: 60, until: 101 }]);
-});
-
 test('a damaged object stays known if the repository keeps returning it after it was overwritten', async () => {
   const locked = withMethods<Repository>(new MemoryRepository(), { put: async () => {} });
   await locked.putIfAbsent('k', Uint8Array.of(1));

@@ -74,8 +74,6 @@ class ClusterInspector {
   readonly #config: ConfigWatch | undefined;
   /** For each history, the base at which its restorable moments began. */
   readonly #firstBases = new Map<number, BaseRef>();
-  /** The register sets that earlier checks listed, and that no prune may delete yet. */
-  #retainedSets = new Set<string>();
 
   constructor(deps: RestateInspectorDeps, fingerprint: bigint) {
     const { intact } = deps.damage;
@@ -133,7 +131,6 @@ class ClusterInspector {
         ...ofPoint,
         ...ofOlderPoints,
         ...this.#findLostMoments(checked),
-        ...this.#findLostSets(sets, checked),
       ],
       keys: [...sets, ...points.keys, ...this.#check.keys],
       repair: async (signal) => {
@@ -205,20 +202,6 @@ class ClusterInspector {
       else problems.push({ key: ref.key, state: 'missing', problem: `Restore point ${ref.id} needs it.` });
     }
     return problems;
-  }
-
-  /** Without its set, a moment would be restored with the deployments of an earlier one. */
-  #findLostSets(sets: readonly string[], { restorable }: CheckedArchive): ObjectProblem[] {
-    const keepFrom = this.#deps.data?.bases.keepFrom ?? Infinity;
-    const isRetained = (key: string): boolean => {
-      const at = Number.parseInt(idOf(key), 10);
-      return at >= keepFrom && restorable.some(({ from, until }) => from < at && at <= until);
-    };
-    const listedSets = new Set(sets);
-    this.#retainedSets = new Set([...this.#retainedSets, ...sets].filter(isRetained));
-    return [...this.#retainedSets]
-      .filter((key) => !listedSets.has(key))
-      .map((key) => ({ key, state: 'missing', problem: 'It held the deployments of a retained moment.' }));
   }
 
   /** The loss of the oldest base leaves no trace, so it is recognized by comparing with earlier checks. */
