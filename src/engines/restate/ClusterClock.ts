@@ -12,6 +12,7 @@ export interface ClusterClockDeps {
 interface Reading {
   readonly at: number;
   readonly receivedAt: number;
+  readonly roundTripMs: number;
 }
 
 /** After the first reply, the other nodes get this long, so that a frozen node delays nothing much. */
@@ -49,6 +50,13 @@ export class ClusterClock implements Clock {
     return this.#readings.length === 0 ? this.#deps.clock.now() : this.timeAt(this.monotonic());
   }
 
+  /** The time of this machine if the readings do not contradict it, otherwise the nearest time that they allow. */
+  estimate(): number {
+    const earliest = this.now();
+    const latest = earliest + median(this.#readings.map(({ roundTripMs }) => Math.ceil(roundTripMs)));
+    return Math.min(Math.max(this.#deps.clock.now(), earliest), latest);
+  }
+
   /** Returns a time that the nodes had reached when `monotonic` returned this value. `read` must have succeeded. */
   timeAt(monotonic: number): number {
     const times = this.#readings.map(({ at, receivedAt }) => {
@@ -78,6 +86,7 @@ export class ClusterClock implements Clock {
         answer.kind === 'answered' ? [address] : [],
       );
     const readings: Reading[] = [];
+    const askedAt = this.monotonic();
     let onReading = (): void => {};
     const first = new Promise<void>((resolve) => {
       onReading = resolve;
@@ -86,7 +95,8 @@ export class ClusterClock implements Clock {
       this.#addresses.map(async (address) => {
         const at = await ignorePortError(() => cluster.readTime(address));
         if (at === undefined) return;
-        readings.push({ at, receivedAt: this.monotonic() });
+        const receivedAt = this.monotonic();
+        readings.push({ at, receivedAt, roundTripMs: receivedAt - askedAt });
         onReading();
       }),
     );

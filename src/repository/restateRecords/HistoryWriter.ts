@@ -4,7 +4,7 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { listed, type Repository } from '../Repository.ts';
 import { encodeCheckpoint, encodeRecordObject, readCheckpoint } from './format.ts';
 import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
-import type { LoadedHistory } from './load.ts';
+import { type LoadedHistory, loadHistory } from './load.ts';
 import type { ObjectLocks } from './ObjectLocks.ts';
 import { continueFrom, groupRuns, joinSpans, type Run } from './runs.ts';
 
@@ -104,12 +104,20 @@ export class HistoryWriter {
     return isLeftBehind;
   }
 
-  /** Copies the pending records into chunks, and then writes a checkpoint that says so. */
-  async compact(): Promise<void> {
+  /** Whether another writer has stored records beyond those of this one. */
+  async isOvertaken(): Promise<boolean> {
+    const newest = (await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey)).at(-1) ?? 0;
+    const isAhead = (other: Progress | undefined): boolean =>
+      other?.logs.some(({ logId, next }) => next > (findExtent(this.#history, logId)?.next ?? 0n)) === true;
+    if (newest <= this.#checkpoint && !(await this.#hasOtherWriters())) return isAhead(this.#covered);
+    return isAhead((await loadHistory(this.#repository, this.#keys, 'summary')).history);
+  }
+
+  /** Copies the pending records into chunks, and then writes a checkpoint that says so. Set `isBehind` if this writer lags. */
+  async compact({ isBehind = false } = {}): Promise<void> {
     await this.adoptCheckpoints();
-    const history = this.#history;
-    this.#dropCovered();
-    const groups = [...this.#pending.values()].flatMap((runs) => groupRuns(runs, CHUNK_BYTES));
+    const { history, pending } = await this.#gatherPending(isBehind);
+    const groups = [...pending.values()].flatMap((runs) => groupRuns(runs, CHUNK_BYTES));
     await TaskPool.each(groups, PARALLEL_WRITES, (runs) => this.#writeChunk(runs));
     for (;;) {
       // A checkpoint must cover all that the previous one does, even if another writer is ahead of this one.
@@ -134,6 +142,28 @@ export class HistoryWriter {
   async cleanUp(): Promise<void> {
     const keys = listCompacted(this.#repository, this.#keys);
     for await (const key of keys) await this.#repository.delete(key);
+  }
+
+  /**
+   * A checkpoint lets `cleanUp` delete the batches of other writers too. If one of them is ahead while this writer
+   * cannot read a log, its records are compacted as well.
+   */
+  async #gatherPending(isBehind: boolean): Promise<{ history: History; pending: LoadedHistory['recent'] }> {
+    if (isBehind && (await this.#hasOtherWriters())) {
+      const { history, recent, problems } = await loadHistory(this.#repository, this.#keys, 'records');
+      const isAhead = (history?.completeUntil ?? 0) > (this.#history.completeUntil ?? 0);
+      if (history !== undefined && isAhead && problems.length === 0) return { history, pending: recent };
+    }
+    this.#dropCovered();
+    return { history: this.#history, pending: new Map(this.#pending) };
+  }
+
+  async #hasOtherWriters(): Promise<boolean> {
+    for (const number of [Math.max(0, this.#checkpoint - 1), this.#checkpoint]) {
+      const batches = await listed(this.#repository, this.#keys.batchesAfter(number), parseBatchKey);
+      if (batches.some(({ writer }) => writer !== this.#id)) return true;
+    }
+    return false;
   }
 
   #dropCovered(): void {

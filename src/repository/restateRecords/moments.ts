@@ -14,7 +14,7 @@ import type { Base, BaseSnapshot } from '../restateBases/format.ts';
 export interface BaseTimes extends Pick<Base, 'id' | 'at' | 'begunAt' | 'history'> {
   /** The first moment that the base can restore. It differs from `at` if the writer's clock was wrong. */
   readonly moment: number;
-  /** Whether `moment` rests on the writer's clock, because no snapshot confirms it. */
+  /** Whether `moment` depends on the writer's clock, because no snapshot confirms it. */
   readonly isUnconfirmed: boolean;
   /** The number of records before the base. It orders the bases of one history. */
   readonly position: number;

@@ -57,6 +57,8 @@ interface Session {
   /** Tails that were observed at one time and have not all been reached yet. */
   target?: Target | undefined;
   appendedAt: number;
+  /** The revision of the view in which the writer was last compared with the repository. */
+  revision: number;
 }
 
 interface Target {
@@ -113,6 +115,11 @@ export class Archiver {
     const at = this.clock.timeAt(began);
     if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
     const session = this.#session;
+    // A rollback may have lost records that only another archiver has stored. This one must then not store other records
+    // under the same LSNs, so it continues from the furthest end, and compares that with the cluster.
+    if (session.revision !== view.revision && (await session.writer.isOvertaken()))
+      return await this.#attach(view);
+    session.revision = view.revision;
     await session.compactor.makeRoom();
     const outcomes = await this.#readLogs(session, view);
     const reads = outcomes.filter((outcome) => outcome.kind === 'read');
@@ -181,7 +188,7 @@ export class Archiver {
     const archive = new RecordArchive(this.#deps.repository, view.nodes.fingerprint);
     const newest = (await archive.listNumbers()).at(-1) ?? 0;
     const writer = newest === 0 ? undefined : await archive.resume(newest, this.#deps.random.ulid());
-    if (writer !== undefined) return this.#use(archive, writer, false);
+    if (writer !== undefined) return this.#use(archive, writer, view, false);
     const logs = await this.#findOldest(view);
     return await this.#begin(archive, view, { number: newest + 1, reason: 'first', gaps: [], logs });
   }
@@ -252,12 +259,17 @@ export class Archiver {
     const writer = await archive.begin({ number, start, clockEpoch: 1, logs }, this.#deps.random.ulid());
     if (writer === undefined) return await this.#attach(view);
     await this.close();
-    return this.#use(archive, writer, true);
+    return this.#use(archive, writer, view, true);
   }
 
-  #use(archive: RecordArchive, writer: HistoryWriter, isNewHistory: boolean): Round {
+  #use(
+    archive: RecordArchive,
+    writer: HistoryWriter,
+    { revision }: ClusterView,
+    isNewHistory: boolean,
+  ): Round {
     const compactor = new Compactor({ ...this.#deps, clock: this.clock }, writer);
-    this.#session = { archive, writer, compactor, tailers: new Map(), appendedAt: 0 };
+    this.#session = { archive, writer, compactor, tailers: new Map(), appendedAt: 0, revision };
     return {
       history: writer.history,
       isNewHistory,

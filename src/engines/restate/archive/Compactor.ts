@@ -7,6 +7,8 @@ const COMPACT_EVERY_MS = 5 * 60_000;
 const COMPACT_BYTES = 8 * 1024 * 1024;
 const MAX_PENDING_BYTES = 3 * COMPACT_BYTES;
 const CHECK_EVERY_MS = 5_000;
+/** A writer that keeps up reaches the tails of all logs within this time. */
+const BEHIND_MS = 10_000;
 
 interface CompactorDeps {
   readonly clock: Clock;
@@ -74,7 +76,7 @@ export class Compactor {
       (at) => Math.abs(now - at) >= COMPACT_EVERY_MS,
     );
     if (!isOld && !this.#isRequested && writer.pendingBytes < COMPACT_BYTES) return;
-    await writer.compact();
+    await writer.compact({ isBehind: now - (writer.history.completeUntil ?? 0) > BEHIND_MS });
     this.#compactedAt = now;
     this.#isRequested = false;
     if (this.#mayDelete) this.#cleaning ??= this.#cleanUp();

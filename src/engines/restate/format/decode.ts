@@ -26,10 +26,20 @@ export function decodedOrUndefined<T>(
   return decoded?.ok ? decoded.value : undefined;
 }
 
+const decodedNodes = new SameText<Decoded<NodesConfiguration>>({ texts: 1, longest: 1024 * 1024 });
+
 /**
  * Like the other decoders, extracts only the fields that decisions need. Never throws: a failure is a one-line problem.
  */
 export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
+  return decodedNodes.take(toKey(bytes), () => parseNodes(bytes));
+}
+
+function toKey(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+}
+
+function parseNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
   return decodeAs(nodesSchema, bytes, (raw) => {
     const removedIds = raw.nodes.filter(([, entry]) => entry === 'Tombstone').map(([id]) => id);
     return {
@@ -47,8 +57,7 @@ export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
 const decodedChains = new SameText<Decoded<Chains>>({ texts: 1, longest: 16 * 1024 * 1024 });
 
 export function decodeChains(bytes: Uint8Array): Decoded<Chains> {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  return decodedChains.take(text, () => parseChains(bytes));
+  return decodedChains.take(toKey(bytes), () => parseChains(bytes));
 }
 
 function parseChains(bytes: Uint8Array): Decoded<Chains> {

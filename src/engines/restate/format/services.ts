@@ -76,7 +76,7 @@ function listCompressed(schema: Uint8Array): Deployment[] {
     return {
       id: formatDeploymentId(id.number(0), id.number(1)),
       address: withoutSecrets(toText(deployment.message(deployment.has(2) ? 2 : 3).bytes(1))),
-      services: readMap(deployment.bytes(10)).map(([name, service]) => ({
+      services: readMap(deployment.bytes(9)).map(([name, service]) => ({
         name: toText(name),
         revision: Number(new Message(service).number(6)),
       })),

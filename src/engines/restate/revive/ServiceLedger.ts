@@ -8,6 +8,8 @@ export interface InForce {
   /** The records with the registers that are later than those of the base. */
   readonly records: readonly RecordRef[];
   readonly services: Services;
+  /** Whether records in the cut show that these versions were in force. Otherwise only the base's time does. */
+  readonly isLogged: boolean;
 }
 
 /** The first record of a log that pins an invocation to a deployment. */
@@ -93,7 +95,15 @@ export class ServiceLedger {
       return [{ logId: newest.logId, lsn: newest.lsn }];
     });
     const pinned = [...this.#running.values()].filter((pin) => isBefore(pin, ends));
-    return { records, services: describeServices(registers, new Set(pinned.map((pin) => pin.deployment))) };
+    const isLogged = [SCHEMA, RULES].every((key) => {
+      const version = registers.get(key)?.version;
+      return version === undefined || this.#listChanges(ends, key).some((one) => one.version === version);
+    });
+    return {
+      records,
+      isLogged,
+      services: describeServices(registers, new Set(pinned.map((pin) => pin.deployment))),
+    };
   }
 
   #listChanges(ends: Ends, key: string): Change[] {

@@ -124,6 +124,8 @@ async function tryCandidate(
   await checkBase(source, searching);
   const at = source.archive === undefined ? earliest : Math.max(earliest, Math.min(wanted, until));
   const found = await cutByTime(searching, source, { at, earliest });
+  // If the base is really later than the wanted moment, its registers may be too.
+  if (times.moment > wanted && !found.cut.inForce.isLogged) return undefined;
   if (history === undefined || history.clockEpoch !== undefined || found.cut.proof === 'barrier')
     return found;
   const { anyLog } = findLastRecordTimes(history);

@@ -14,7 +14,7 @@ export interface Cut {
   /** Everything that was committed before this time is in the cut, by the clocks of the old nodes. */
   readonly at: number;
   readonly ends: ReadonlyMap<number, bigint>;
-  /** How the cut is known to be consistent. Absent if that rests on the clocks. */
+  /** How the cut is known to be consistent. Absent if that depends on the clocks. */
   readonly proof?: 'barrier' | 'messages';
   /** For an unproven cut, how many sequence numbers each partition must use up. */
   readonly fillers?: ReadonlyMap<number, bigint>;

@@ -61,7 +61,10 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
       (await orVolumesOnly(() => beginPointBase({ ...copying, clock }, owner.fingerprint, partitions)));
     const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
     await ignorePortError(() => clock.read());
-    const { at, ends, pauseMs, registers, tries } = await pauseLogs({ ...deps, clock });
+    const { at, ends, pauseMs, registers, tries } = await pauseLogs({
+      ...deps,
+      clock: { now: () => clock.estimate(), sleep: (ms, signal) => clock.sleep(ms, signal) },
+    });
     const point: UnwrittenPoint = {
       schemaVersion: 1,
       kind: 'restore-point',
