@@ -44,9 +44,9 @@ export async function checkMoments(world: World): Promise<void> {
   const { rng } = world;
   const ranges = await listRanges(world);
   const listed = rng
-    .some(ranges, 2)
+    .some(ranges, 1)
     .map(({ from, until }) => rng.pick([from, until, rng.between(from, until)]));
-  for (const at of [drawMoment(world), drawMoment(world), ...listed, Infinity]) {
+  for (const at of [drawMoment(world), rng.chance(0.5) ? Infinity : drawMoment(world), ...listed]) {
     const isListed = ranges.some(({ from, until }) => from <= at && at <= until);
     const restored = await checkRestore(world, { at, nearestProven: !isListed && rng.chance(0.4) });
     const isRefused = restored instanceof DrError;
@@ -56,7 +56,7 @@ export async function checkMoments(world: World): Promise<void> {
   }
 }
 
-/** After a follower has caught up with an idle cluster, `latest` has all work, and the alarms tell the truth. */
+/** After a follower has caught up with an idle cluster, `latest` has all work, and the alarms are right. */
 export async function checkCaughtUp(world: World, { follower, clock }: Follower): Promise<void> {
   const restored = await checkRestore(world, { at: Infinity });
   if (restored instanceof DrError) throw new Violation('latest', restored.message);

@@ -73,7 +73,7 @@ export class ModelCluster {
       ] as const;
     });
     const nodes = {
-      version,
+      version: 1,
       clusterName: 'lab',
       fingerprint,
       features: [],
@@ -81,7 +81,7 @@ export class ModelCluster {
     };
     const partitions = logs.map((_, id) => ({ id, logId: id, from: BigInt(id), to: BigInt(id) }));
     const registers = new Map([
-      [NODES, { version, bytes: encodeNodes(nodes, 0n) }],
+      [NODES, { version: 1, bytes: encodeNodes(nodes, 0n) }],
       [
         CHAINS,
         { version, bytes: encodeChains({ version, logs: new Map(chains), defaultReplication: { node: 2 } }) },

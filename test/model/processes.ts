@@ -31,7 +31,7 @@ export function startFollower(world: World, process: Process): Follower {
   };
   const deps = recordBackupDeps(connection, 'model');
   const sets = setBackupDeps(connection);
-  const registers = new SetFollower({ ...sets, clock, checkMs: 5_000, emit }, { problems: [] });
+  const registers = new SetFollower({ ...sets, clock, checkMs: 24 * HOUR_MS, emit }, { problems: [] });
   const { alarms } = registers;
   const records = new RecordFollower({ ...deps, alarms, emit });
   const bases = new BaseKeeper(
@@ -80,13 +80,16 @@ export function createPoint(world: World, process: Process): Promise<string> {
     const partitions = logs.map((_, log) => ({ id: log, logId: log, from: 0n, to: 0n }));
     const deps = { ...recordBackupDeps(connection, 'model'), clock };
     const completeBase = await beginPointBase(deps, fingerprint, partitions);
+    // A point is dated only to within the round trip of this query, so nothing happens meanwhile.
+    world.isBusy = false;
+    await clock.read();
     const point = {
       schemaVersion: 1,
       kind: 'restore-point',
       engine: 'restate',
       writtenBy: 'model',
       id,
-      at: clock.now(),
+      at: clock.estimate(),
       pauseMs: 1,
       logs: logs.map(({ records }, log) => ({ logId: logId(String(log)), end: BigInt(records.length + 1) })),
       cluster: { name: 'lab', fingerprint: String(fingerprint) },

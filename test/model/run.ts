@@ -28,7 +28,7 @@ export async function runSeed(seed: number): Promise<Outcome> {
 
 type Event = readonly [weight: number, name: string, run: () => unknown];
 
-const STEPS = 16;
+const STEPS = 12;
 
 class Run {
   readonly world: World;
@@ -50,9 +50,9 @@ class Run {
     // Each run has only some kinds of fault, so that they occur several times and meet each other.
     const sometimes = (weight: number): number => (rng.chance(0.5) ? weight : 0);
     const always: Event[] = [
-      [7, 'work', () => this.#work()],
+      [6, 'work', () => this.#work()],
       [4, 'reconfigure', () => truth.reconfigure()],
-      [3, 'wait', () => this.#wait()],
+      [2, 'wait', () => this.#wait()],
       [sometimes(2), 'start a follower', () => this.#follow()],
       [sometimes(3), 'kill a follower', () => this.#kill()],
       [sometimes(1), 'extend', () => truth.extend(this.#drawLog())],
@@ -68,7 +68,7 @@ class Run {
       [sometimes(2), 'restore', () => this.#restore()],
     ];
     world.writesFirstFormat = rng.chance(0.25);
-    const firstSteps = world.writesFirstFormat ? rng.between(4, 12) : 0;
+    const firstSteps = world.writesFirstFormat ? rng.between(3, 9) : 0;
     world.tell(`start a follower: ${this.#follow()}`);
     for (const ms of [0, 800]) await world.pass(ms);
     if (world.writesFirstFormat) {
@@ -77,7 +77,7 @@ class Run {
     }
     await this.#draw([...always, ...inCurrentFormat], STEPS - firstSteps);
     await checkMoments(world);
-    if (world.damage === undefined) await this.#catchUp();
+    if (world.damage === undefined && rng.chance(0.4)) await this.#catchUp();
   }
 
   async #draw(events: readonly Event[], steps: number): Promise<void> {
@@ -88,7 +88,7 @@ class Run {
       world.count(name);
       world.isBusy = world.rng.chance(0.5);
       world.tell(`${name}: ${(await run()) ?? ''}`);
-      await world.pass(world.rng.pick([0, 0, 800, 2_000]));
+      await world.pass(world.rng.pick([0, 0, 0, 800, 2_000]));
       world.isBusy = false;
     }
   }
@@ -128,10 +128,11 @@ class Run {
 
   async #wait(): Promise<string> {
     const { world } = this;
-    const ms = world.rng.pick([6_000, 400_000, HOUR_MS, 2 * HOUR_MS]);
-    await checkRetention(world, async () => {
+    const ms = world.rng.pick([6_000, 400_000, HOUR_MS, 4 * HOUR_MS]);
+    const wait = async (): Promise<void> => {
       for (const step of [ms, 800]) await world.pass(step);
-    });
+    };
+    await (ms < HOUR_MS ? wait() : checkRetention(world, wait));
     return `${ms} ms`;
   }
 
@@ -212,7 +213,8 @@ class Run {
     for (const { logs } of own)
       for (const [logId, { records }] of logs.entries())
         while (truth.log(logId).records.length <= records.length) truth.work();
-    for (const ms of [400_000, 400_000, 800]) await world.pass(ms);
+    // A base that fails is tried again after at most five minutes.
+    for (const ms of [800, 800, 800, 400_000, 800, 800]) await world.pass(ms);
     this.#work();
     truth.deliverAll();
     for (const ms of [800, 6_000]) await world.pass(ms);

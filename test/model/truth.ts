@@ -80,7 +80,7 @@ export class Truth {
     this.#release = rng.pick(['1.7', '1.8'] as const);
     const skew = rng.pick([0, 0, 20]);
     this.nodeSkews = [0, 1, 2].map(() => rng.between(-skew, skew));
-    const logs = Array.from({ length: rng.between(1, 3) }, () => ({
+    const logs = Array.from({ length: rng.pick([1, 2, 2, 2, 3]) }, () => ({
       records: [],
       segments: [{ index: 0, base: 1 }],
       first: 1,
@@ -141,9 +141,9 @@ export class Truth {
     const { records } = this.log(logId);
     const [schema, rules] = [last(this.line.schemas), this.line.rules.at(-1)];
     if (listCommands(records, 'schema').at(-1)?.schema.version !== schema.version)
-      this.#append(logId, { kind: 'schema', schema });
+      this.append(logId, { kind: 'schema', schema });
     if (rules !== undefined && listCommands(records, 'rules').at(-1)?.version !== rules.version)
-      this.#append(logId, { kind: 'rules', version: rules.version });
+      this.append(logId, { kind: 'rules', version: rules.version });
   }
 
   /** One step of the application, in one partition. */
@@ -154,15 +154,15 @@ export class Truth {
     const { records } = this.log(logId);
     const step = rng.pick(['pin', 'end', 'send', 'deliver', 'deliver'] as const);
     const [running] = step === 'end' ? listRunning(records) : [];
-    if (running !== undefined) this.#append(logId, { kind: 'end', invocation: running.invocation });
+    if (running !== undefined) this.append(logId, { kind: 'end', invocation: running.invocation });
     else if (step === 'send') {
       const number = listCommands(records, 'send').length;
-      this.#append(logId, { kind: 'send', to: rng.below(logs.length), number });
+      this.append(logId, { kind: 'send', to: rng.below(logs.length), number });
     } else if (step !== 'deliver' || !this.#deliver(logId)) {
       // A leader can start an invocation on a new deployment just before it logs that deployment.
       if (rng.chance(0.7)) this.announce(logId);
       const invocation = formatInvocationId(BigInt(logId), BigInt(this.#ids + 1));
-      this.#append(logId, { kind: 'pin', invocation, deployment: last(last(schemas).deployments) });
+      this.append(logId, { kind: 'pin', invocation, deployment: last(last(schemas).deployments) });
       this.announce(logId);
     }
   }
@@ -179,12 +179,12 @@ export class Truth {
     if (message === undefined) return false;
     const received = listCommands(this.log(message.to).records, 'receive');
     if (received.some((one) => one.from === from && one.number === number))
-      this.#append(from, { kind: 'drop', number });
-    else this.#append(message.to, { kind: 'receive', from, number });
+      this.append(from, { kind: 'drop', number });
+    else this.append(message.to, { kind: 'receive', from, number });
     return true;
   }
 
-  #append(logId: number, command: Command): void {
+  append(logId: number, command: Command): void {
     this.#time.now += this.#rng.between(1, 30);
     this.#ids += 1;
     const at = this.#time.now;

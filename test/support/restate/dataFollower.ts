@@ -15,9 +15,16 @@ export class DataFollowerProcess {
   readonly #child: ChildProcess;
   readonly #closed: Promise<unknown[]>;
 
-  constructor(config: string, ...flags: string[]) {
-    const args = [BIN, 'backup', '--follow', '--data', '--json', '--config', config, ...flags];
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  constructor(
+    config: string | { readonly file: string; readonly env: NodeJS.ProcessEnv },
+    ...flags: string[]
+  ) {
+    const { file, env } = typeof config === 'string' ? { file: config, env: {} } : config;
+    const args = [BIN, 'backup', '--follow', '--data', '--json', '--config', file, ...flags];
+    const child = spawn(process.execPath, args, {
+      env: { ...process.env, ...env },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     this.#child = child;
     this.#closed = once(child, 'close');
     createInterface(child.stdout).on('line', (line) => {
