@@ -26,6 +26,7 @@ import { askAsClient, type ClientView } from './clientView.ts';
 import { Fabric } from './fabric/fabric.ts';
 import { formatReplication } from './format/flexbuffers.ts';
 import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
+import { readCopy, readDigest } from './logServerCalls.ts';
 import { NodeRegisters } from './nodeRegisters.ts';
 import {
   addressesIn,
@@ -62,7 +63,6 @@ interface RestateClusterOptions extends RestateClientOptions {
 }
 
 const CONTROL = 'cluster_ctrl.ClusterCtrlSvc';
-const LOG_SERVER = 'log_server.LogServerSvc';
 /** A seal waits for log-servers that may be dead, and for a write to the metadata store. */
 const CONTROL_TIMEOUT_MS = 30_000;
 /** Flushing or snapshotting a large partition takes a long time. */
@@ -72,11 +72,6 @@ const FLUSH_TIMEOUT_MS = 10 * 60_000;
  * and the node would be reported as unreachable.
  */
 const CALLS_AT_A_TIME = 64;
-const DIGEST_STATES: Readonly<Record<string, DigestRange['state']>> = {
-  EXISTS: 'exists',
-  TRIMMED: 'trimmed',
-  ARCHIVED: 'archived',
-};
 
 export class GrpcRestateCluster implements RestateCluster {
   readonly kind = 'restate';
@@ -169,39 +164,13 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]> {
-    return await TaskPool.each(logletIds, CALLS_AT_A_TIME, (logletId) => this.#copy(address, logletId));
+    return await TaskPool.each(logletIds, CALLS_AT_A_TIME, (logletId) =>
+      readCopy(this.#client, address, logletId),
+    );
   }
 
-  async #copy(address: string, logletId: bigint): Promise<ScatteredCopy> {
-    const { info } = await this.#client.ask<{ info: LogletInfo | null }>(address, {
-      method: `${LOG_SERVER}/GetLogletInfo`,
-      request: { loglet_id: logletId.toString() },
-    });
-    if (info?.header?.status !== 'OK' && info?.header?.status !== 'Status_OK')
-      throw new PortError('unavailable', {
-        subject: `restate GetLogletInfo at ${address}`,
-        message: `the node replied with status ${info?.header?.status ?? 'nothing'}`,
-      });
-    return {
-      logletId,
-      localTail: BigInt(info.header.local_tail),
-      knownGlobalTail: BigInt(info.header.known_global_tail),
-      sealed: info.header.sealed,
-      trimPoint: BigInt(info.trim_point),
-    };
-  }
-
-  async digest(...[address, asked]: Parameters<RestateCluster['digest']>): Promise<readonly DigestRange[]> {
-    const { logletId, from, to } = asked;
-    const { digest } = await this.#client.ask<{ digest: DigestReply | null }>(address, {
-      method: `${LOG_SERVER}/GetDigest`,
-      request: { loglet_id: logletId.toString(), from_offset: Number(from), to_offset: Number(to) },
-    });
-    return (digest?.entries ?? []).map(({ from_offset, to_offset, status }) => ({
-      from: BigInt(from_offset),
-      to: BigInt(to_offset),
-      state: DIGEST_STATES[status] ?? 'missing',
-    }));
+  digest(...[address, asked]: Parameters<RestateCluster['digest']>): Promise<readonly DigestRange[]> {
+    return readDigest(this.#client, address, asked);
   }
 
   partitions(): Promise<readonly PartitionStatus[] | undefined> {
@@ -388,22 +357,4 @@ export class GrpcRestateCluster implements RestateCluster {
 interface CompactionResult {
   readonly success: boolean;
   readonly error?: string;
-}
-
-interface LogletInfo {
-  readonly header: {
-    readonly status: string;
-    readonly local_tail: number;
-    readonly known_global_tail: number;
-    readonly sealed: boolean;
-  } | null;
-  readonly trim_point: number;
-}
-
-interface DigestReply {
-  readonly entries: readonly {
-    readonly from_offset: number;
-    readonly to_offset: number;
-    readonly status: string;
-  }[];
 }
