@@ -18,19 +18,18 @@ import { applied, planned } from './recovery.ts';
 import { admit, newJournal, repair } from './repairs.ts';
 
 const MOST_COMMANDS = 15;
-const CONSENTING = new Set([LOG]);
 
 /**
- * Runs the commands that `assess` proposes for log 1, with every consent, until it proposes none. Returns their verbs.
+ * Runs the commands that `assess` proposes for a log, with every consent, until it proposes none. Returns their verbs.
  * Throws if a command is refused, or if the advice does not end.
  */
-export async function followAdvice(ops: Cluster): Promise<string[]> {
+export async function followAdvice(ops: Cluster, log = LOG): Promise<string[]> {
   const verbs: string[] = [];
   while (verbs.length < MOST_COMMANDS) {
     const { next } = await assess(ops);
     if (next === null) return verbs;
     verbs.push(next.command.verb);
-    await runCommand(ops, next.command);
+    await runCommand(ops, next.command, log);
   }
   throw new Error(`the advice does not end: ${verbs.join(', ')}`);
 }
@@ -41,29 +40,30 @@ export async function openFindings(ops: Cluster): Promise<string[]> {
   return findings.filter(({ severity }) => severity !== 'info').map(({ code }) => code);
 }
 
-export async function sealPlan(ops: Cluster, acceptLoss = CONSENTING) {
-  const state = await observeSeal(ops, { logId: LOG });
+export async function sealPlan(ops: Cluster, acceptLoss = new Set([LOG]), logId = LOG) {
+  const state = await observeSeal(ops, { logId });
   return planSeal({ cluster: identify(ops), state, consent: { acceptLoss, metaStoreDown: false } });
 }
 
-/** Plans and applies one command for log 1, with every consent. */
-export async function runCommand(ops: Cluster, { verb, args }: NextCommand): Promise<unknown> {
+/** Plans and applies one command for a log, with every consent. */
+export async function runCommand(ops: Cluster, { verb, args }: NextCommand, log = LOG): Promise<unknown> {
+  const consenting = new Set([log]);
   const { archive, snapshots, metaStore } = ops;
   const applying = <P extends { decision: string }>(plan: P) => {
     if (plan.decision !== 'apply') throw new Error(`${verb}: the decision is "${plan.decision}"`);
     return { cluster: ops, plan, journal: newJournal(ops).journal };
   };
   if (verb === 'admit') return admit(ops, args[0] ?? '');
-  if (verb === 'repair') return repair(ops);
-  if (verb === 'seal') return applySeal(applying(await sealPlan(ops)));
-  if (verb === 'verify') return verify(ops, { release: true, acceptLoss: () => CONSENTING });
+  if (verb === 'repair') return repair(ops, ...(args[1]?.split(',') ?? []));
+  if (verb === 'seal') return applySeal(applying(await sealPlan(ops, consenting, log)));
+  if (verb === 'verify') return verify(ops, { release: true, acceptLoss: () => consenting });
   if (verb === 'backup' && snapshots) return backupNow({ ...ops, snapshots });
   if (verb === 'reconfigure') {
-    const state = await observeReconfigure(ops, LOG, {});
+    const state = await observeReconfigure(ops, log, {});
     return applyReconfigure(applying(planReconfigure({ cluster: identify(ops), state, wish: {} })));
   }
   if (verb === 'restore' && archive) {
-    const plan = await observeAndPlan({ cluster: ops, archive }, LOG, CONSENTING);
+    const plan = await observeAndPlan({ cluster: ops, archive }, log, consenting);
     return applyRestore({ ...applying(plan), archive });
   }
   if (verb === 'retire') {
@@ -71,12 +71,12 @@ export async function runCommand(ops: Cluster, { verb, args }: NextCommand): Pro
     return applyRetire(applying(planRetire(await observeRetire(ops, serverId(args[0] ?? ''), consent))));
   }
   if (verb === 'log dismiss') {
-    const request = { logId: LOG, logletId: logletId(args.at(-1) ?? '') };
+    const request = { logId: log, logletId: logletId(args.at(-1) ?? '') };
     const { plan, journal } = applying(await planDismiss(ops, request));
     return applyDismiss(ops, plan, journal);
   }
   if (verb !== 'rebuild-metastore') throw new Error(`unexpected advice: ${verb}`);
-  const consent = { acceptLoss: CONSENTING, acceptUnproven: CONSENTING, oldMetaStoreDestroyed: true };
+  const consent = { acceptLoss: consenting, acceptUnproven: consenting, oldMetaStoreDestroyed: true };
   return applied(ops, await planned(ops, { consent, into: metaStore }), { into: metaStore });
 }
 

@@ -2,7 +2,7 @@ import { lastSegment } from '../../src/core/chain.ts';
 import { backupData } from '../../src/engines/native/backupData.ts';
 import type { SuccessorRequest } from '../../src/log/client/reconfigure/provision.ts';
 import { LogArchive } from '../../src/repository/data/LogArchive.ts';
-import { LOG, payloads } from './cluster.ts';
+import { LOG, payloads, type World } from './cluster.ts';
 import { startWithEnsemble } from './ensemble.ts';
 
 const LAYOUTS = {
@@ -19,8 +19,13 @@ export const EVERY_LAYOUT = Object.keys(LAYOUTS) as Layout[];
  * Starts four LogServers, an ensemble and a repository in memory. Log 1 has the entry `first` in a native segment, and
  * continues in an empty loglet of the given layout.
  */
-export async function logEndingIn(layout: Layout) {
-  const world = await startWithEnsemble({ servers: 4, nodesetSize: 2, snapshots: 'best-effort' });
+export async function logEndingIn(layout: Layout, difference: World = {}) {
+  const world = await startWithEnsemble({
+    servers: 4,
+    nodesetSize: 2,
+    snapshots: 'best-effort',
+    ...difference,
+  });
   const { cluster, zookeeper } = world;
   const archive = new LogArchive({ repository: cluster.repository, clusterId: cluster.clusterId });
   const ops = { ...world.ops, archive };
@@ -38,17 +43,9 @@ export async function logEndingIn(layout: Layout) {
     /** Copies the data of the last loglet's stores, and returns a function that restarts them from that copy. */
     takeCopy(): () => void {
       if (layout === 'zookeeper') return zookeeper.takeCopy();
-      const copies = last.nodeset.map(({ serverId }) => {
-        const server = cluster.server(serverId);
-        const { loglets, descriptors, entries, trims } = server.disk;
-        return { server, copy: structuredClone({ loglets, descriptors, entries, trims }) };
-      });
+      const copies = last.nodeset.map(({ serverId }) => cluster.server(serverId).takeCopy());
       return () => {
-        for (const { server, copy } of copies) {
-          server.kill();
-          Object.assign(server.disk, copy);
-          server.restart();
-        }
+        for (const putBack of copies) putBack();
       };
     },
   };

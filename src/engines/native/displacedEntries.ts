@@ -1,4 +1,4 @@
-import { coverageOf, type DataObject } from '../../core/archive.ts';
+import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
 import { type Chain, endOfSegment, findSegment } from '../../core/chain.ts';
 import { exportedLine } from '../../core/codec/exportedEntry.ts';
 import { largest } from '../../core/compare.ts';
@@ -9,7 +9,6 @@ import type { DisplacedEntries } from '../../core/rollback.ts';
 import type { LogArchive } from '../../repository/data/LogArchive.ts';
 import type { Cluster } from './cluster.ts';
 import { compareWithBackup, type Difference } from './compareBackup.ts';
-import type { Written } from './heldEntries.ts';
 
 export interface Displaced extends Difference {
   /** True if the entries lie beyond the end of their segment, so that the segment itself agrees with its backup. */
@@ -61,7 +60,7 @@ async function findIn(
 export async function* displacedLines(
   archive: LogArchive,
   { logId, logletId, objects, ...span }: Difference,
-  written: Written,
+  written: { entries: number; readonly missing: Span[] },
 ): AsyncGenerator<string> {
   let left: readonly DataObject[] = objects;
   for (let next = span.from; next < span.to; ) {

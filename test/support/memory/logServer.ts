@@ -88,6 +88,17 @@ export class MemoryLogServer implements LogServer {
     this.#disk = this.#format(undefined);
   }
 
+  /** Copies the loglets on the disk, and returns a function that restarts the server from that copy. */
+  takeCopy(): () => void {
+    const { loglets, descriptors, entries, trims } = this.#disk;
+    const copy = structuredClone({ loglets, descriptors, entries, trims });
+    return () => {
+      this.kill();
+      Object.assign(this.#disk, copy);
+      this.restart();
+    };
+  }
+
   #format(generation: Generation | undefined): MemoryDisk {
     const { serverId, clusterId, location, random } = this.#options;
     return new MemoryDisk({

@@ -1,10 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
+import { applySeal } from '../../../src/verbs/seal/native/apply.ts';
+import { sealedText, sealSummary, sealText } from '../../../src/verbs/seal/native/text.ts';
 import { texts } from '../../support/cluster.ts';
 import { followAdvice, openFindings, runCommand, sealPlan } from '../../support/followAdvice.ts';
 import { EVERY_LAYOUT, type Layout, logEndingIn } from '../../support/logletKinds.ts';
-import { admit, wipe } from '../../support/repairs.ts';
+import { admit, newJournal, wipe } from '../../support/repairs.ts';
 
 /** Appends `a`, `b` and `c` at positions 1 to 3, and then gives every store of the last loglet a new disk. */
 async function wiped(layout: Layout, { isBackedUp = false } = {}) {
@@ -58,6 +60,34 @@ test('a log leaves an unreachable ensemble with --accept-loss, and ignores its e
   await followAdvice(ops);
   expect(await openFindings(ops)).toEqual([]);
   expect(await texts(client())).toEqual(['first', 'after']);
+});
+
+test('a seal names the positions that a lagging stripe lacks, and the advice gives up only those', async () => {
+  const durability = { kind: 'count', copies: 1 } as const;
+  const { cluster, ops, last, append, client } = await logEndingIn('separately striped', { durability });
+  const lost = last.sequencer?.stripes?.[1]?.serverId ?? '';
+  const lagging =
+    last.nodeset.find(({ stripe, serverId }) => stripe === 1 && serverId !== lost)?.serverId ?? '';
+  await append('a', 'b');
+  await cluster.clock.sleep(100);
+  cluster.server(lagging).kill();
+  await append('c', 'd', 'e', 'f');
+  await cluster.clock.sleep(100);
+  wipe(cluster, lost);
+  cluster.server(lagging).restart();
+  const gaps = [{ stripe: 1, from: 4n, to: 7n }];
+  const plan = await sealPlan(ops);
+  expect(plan).toMatchObject({ tail: 7n, gaps });
+  expect(sealText(plan)).toContain('ON NO REACHABLE SERVER: the positions of stripe 1 from 4 to 7.');
+  expect(sealSummary(plan)).toContain('stripe 1 from 4 to 7');
+  const result = await applySeal({ cluster: ops, plan, journal: newJournal(ops).journal });
+  expect(result).toMatchObject({ tail: 7n, gaps });
+  expect(sealedText(plan, result)).not.toContain('All entries');
+  expect((await sealPlan(ops)).decision).toBe('nothing to do');
+  await followAdvice(ops);
+  expect(await openFindings(ops)).toEqual([]);
+  expect(await append('after')).toMatchObject({ positions: [7n] });
+  expect(await texts(client(), { from: 5n, to: 6n })).toEqual(['e']);
 });
 
 test('the plan of a seal names an unreadable repository among its assumptions', async () => {

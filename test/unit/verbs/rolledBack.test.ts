@@ -4,6 +4,7 @@ import { logletId } from '../../../src/core/ids.ts';
 import { openExport } from '../../../src/engines/native/heldEntries.ts';
 import { RestorePoints } from '../../../src/repository/snapshots/restorePoints.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
+import { namedData } from '../../../src/verbs/backups/pruneData.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { applyRestore } from '../../../src/verbs/restore/log/apply.ts';
 import { observeAndPlan } from '../../../src/verbs/restore/log/observe.ts';
@@ -165,6 +166,19 @@ describe('a ZooKeeper loglet that has assigned backed-up positions again', () =>
     await expect(applying).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
     expect(await texts(client())).toEqual(['first', 'a', 'b', 'x']);
   });
+});
+
+test('a prune keeps the only copy of the entries whose positions were reused', async () => {
+  const { append, backUp, takeCopy, archive } = await logEndingIn('native');
+  await append('kept');
+  await backUp();
+  const putBack = takeCopy();
+  await append('lost');
+  await backUp();
+  putBack();
+  await append('new');
+  await backUp();
+  expect((await namedData(archive, LOG)).filter(({ superfluous }) => superfluous)).toEqual([]);
 });
 
 describe('a rebuild', () => {

@@ -4,7 +4,7 @@ import { largest } from '../../../core/compare.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
-import type { ServerId } from '../../../core/ids.ts';
+import type { Position, ServerId } from '../../../core/ids.ts';
 import { findRolledBackTail } from '../../../core/rollback.ts';
 import { endAfterLoss, inferTail, tailAcceptingLoss, tailAnswer } from '../../../core/tail.ts';
 import { logContext } from '../../../engines/native/cluster.ts';
@@ -19,18 +19,10 @@ import type { Draft } from '../../../plans/plan.ts';
 import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { anyOfText, names } from '../../../plans/text.ts';
+import { findGaps } from './gaps.ts';
 import { observeSeal } from './observe.ts';
-import {
-  draftSeal,
-  placeText,
-  type SealPlan,
-  type SealState,
-  type SealStep,
-  sealedText,
-  sealStepSchema,
-  sealSummary,
-  sealText,
-} from './plan.ts';
+import { draftSeal, type SealPlan, type SealState, type SealStep, sealStepSchema } from './plan.ts';
+import { placeText, sealedText, sealSummary, sealText } from './text.ts';
 
 /**
  * Seals one loglet by force. The order matters:
@@ -107,9 +99,13 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const inferred = inferTail(segment, answers);
   const base = { committed: segment.start, whole, underReplicated: false };
   if (place !== 'last') return { ...base, tail: segment.end ?? plan.tail };
+  const endingAt = (tail: Position): SealStep => {
+    const gaps = findGaps(segment, answers, { from: chain.trimPoint, to: tail });
+    return { ...base, tail, ...(gaps.length > 0 && { gaps }) };
+  };
   // The chain records the loss, so any client that continues the log starts there, even if the unreachable servers have
   // returned by then.
-  if (segment.loss !== undefined) return { ...base, tail: segment.loss.from };
+  if (segment.loss !== undefined) return endingAt(segment.loss.from);
   const known = [plan.backedUp ?? 0n, backedUp === 'unknown' ? 0n : backedUp].reduce(
     largest,
     chain.trimPoint,
@@ -128,7 +124,7 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
     });
   assertNoNewLoss(plan, whole);
   const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), known);
-  return { ...base, tail: lossFrom, lossFrom };
+  return { ...endingAt(lossFrom), lossFrom };
 }
 
 /** The operator accepted a loss only for the servers that were unreachable during planning. */

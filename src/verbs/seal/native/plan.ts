@@ -12,7 +12,7 @@ import {
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import { describeDurability, describeRule } from '../../../core/durability.ts';
+import { describeRule } from '../../../core/durability.ts';
 import { logServerRules } from '../../../core/ensemble.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
 import {
@@ -33,7 +33,8 @@ import {
   tailAnswer,
 } from '../../../core/tail.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
-import { anyOfText, endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
+import { anyOfText, listOf } from '../../../plans/text.ts';
+import { findGaps, type Gap, gapSchema, peerTail } from './gaps.ts';
 
 /** `seal LOG`: seals one loglet with the reachable servers. */
 export const sealPlanSchema = z.strictObject({
@@ -79,6 +80,8 @@ export const sealPlanSchema = z.strictObject({
   committed: positionSchema,
   /** The end of the loglet's entries in the repository, if it holds any. The log never continues below it. */
   backedUp: positionSchema.exactOptional(),
+  /** The positions below `tail` that no reachable member holds. Present only if a loss is, or has to be, accepted. */
+  gaps: z.array(gapSchema).exactOptional(),
 });
 
 export type SealPlan = Frozen<z.infer<typeof sealPlanSchema>>;
@@ -91,6 +94,7 @@ export const sealStepSchema = z.object({
   underReplicated: z.boolean(),
   /** The position from which the operator accepted a loss, if any. */
   lossFrom: positionSchema.exactOptional(),
+  gaps: z.array(gapSchema).exactOptional(),
 });
 export type SealStep = Frozen<z.infer<typeof sealStepSchema>>;
 
@@ -103,6 +107,8 @@ export const sealResultSchema = plannedResult(sealPlanSchema.shape, {
     sealedOn: z.array(serverIdSchema),
     underReplicated: z.boolean(),
     lossFrom: positionSchema.optional(),
+    /** The positions below `tail` that no reachable member holds. */
+    gaps: z.array(gapSchema).optional(),
   }),
 });
 
@@ -164,6 +170,7 @@ export function draftSeal({ cluster, state, consent }: SealPlanInput): Draft<Sea
     tail: analysis.tail,
     committed: analysis.committed,
     ...(analysis.backedUp > 0n && { backedUp: analysis.backedUp }),
+    ...(analysis.gaps.length > 0 && { gaps: analysis.gaps }),
   };
 }
 
@@ -172,6 +179,7 @@ interface Analysis extends Pick<SealPlan, 'sealable' | 'wouldSettle' | 'tail' | 
   readonly losses: number | undefined;
   readonly contradiction: string | undefined;
   readonly backedUp: Position;
+  readonly gaps: readonly Gap[];
   /** The tail that the stores report, if it is below a position that was backed up or trimmed. */
   readonly rolledBackTo: Position | undefined;
 }
@@ -196,8 +204,10 @@ function analyze(state: SealState): Analysis {
       : endAfterLoss(tailAcceptingLoss(segment, answers), known);
   const tail = endOfSegment(segment) ?? found;
   const gap = inferred.kind === 'tail' ? inferred.contradiction : undefined;
+  const isLoss = place === 'last' && (!sealable || rolledBackTo !== undefined || segment.loss !== undefined);
   return {
     answers,
+    gaps: isLoss ? findGaps(segment, answers, { from: chain.trimPoint, to: tail }) : [],
     backedUp,
     rolledBackTo,
     sealable,
@@ -230,9 +240,10 @@ function decide(state: SealState, analysis: Analysis, isConsented: boolean): Sea
   // The record of the loss ends the loglet, even if no copy is left to seal.
   if (needsLossRecord(state, analysis)) return state.metaStore.writable && state.canGoOn ? 'apply' : 'refuse';
   if (answers.length === 0) return state.place === 'last' ? 'nothing to do' : 'refuse';
-  // After an accepted loss, the loglet may end above every copy. Sealing it again cannot fill that gap.
-  const reach = segment.loss === undefined ? tail : smallest(tail, tailAcceptingLoss(segment, answers));
-  const isWhole = state.place !== 'last' || answers.every((answer) => answer.localTail >= reach);
+  // After an accepted loss, the loglet may end above every copy of a stripe. Sealing it again cannot fill that gap.
+  const reach = (answer: TailAnswer) =>
+    segment.loss === undefined ? tail : smallest(tail, peerTail(segment, answers, answer));
+  const isWhole = state.place !== 'last' || answers.every((answer) => answer.localTail >= reach(answer));
   const isSealed = state.members.every((member) => member.state !== 'open');
   return isSealed && isWhole ? 'nothing to do' : 'apply';
 }
@@ -278,64 +289,4 @@ function listAssumptions(state: SealState, analysis: Analysis): string[] {
     state.backedUp === 'unknown' &&
       `The repository, which cannot be read now, holds no entry of this loglet at or above ${analysis.tail}. Otherwise those positions would be assigned twice.`,
   );
-}
-
-/** Formats a seal plan for the operator to review. */
-export function sealText(plan: SealPlan): string {
-  return [
-    titleOf(plan, `seal loglet ${plan.logletId} of log ${plan.logId}`),
-    `It is ${placeText(plan)}, segment ${plan.index}, from ${plan.start} on (${describeDurability(plan.durability)}), according to ${plan.chain.from}.`,
-    ...plan.members.map(memberText),
-    plan.sealable
-      ? marginText(plan)
-      : 'NOT SEALABLE: some acknowledged entries may exist only on unreachable servers.',
-    `It currently ends at ${plan.tail}. All entries below ${plan.committed} are on a commit quorum.`,
-    ...(plan.backedUp === undefined ? [] : [`The repository holds its entries up to ${plan.backedUp}.`]),
-    ...(plan.tail > plan.committed && plan.sealable && plan.backedUp !== plan.tail
-      ? [`Stored, perhaps never acknowledged, kept: ${plan.committed} to ${plan.tail}`]
-      : []),
-    `MetaStore: ${plan.metaStore.writable ? 'accepts writes' : 'ACCEPTS NO WRITES'}`,
-    ...endingText(plan),
-  ].join('\n');
-}
-
-export function placeText({ place }: Pick<SealPlan, 'place'>): string {
-  const texts = { last: 'the last loglet', earlier: 'an earlier loglet' };
-  return place === 'not in the chain' ? 'not part of the chain' : texts[place];
-}
-
-function memberText(member: SealPlan['members'][number]): string {
-  const tail = member.localTail === undefined ? '' : `, holds up to ${member.localTail}`;
-  return `  ${member.id}  ${member.state === 'silent' ? 'UNREACHABLE' : member.state.toUpperCase()}${tail}`;
-}
-
-function marginText({ lossesUntilUnsealable: losses }: SealPlan): string {
-  if (losses === undefined) return 'Sealable, even if more servers are lost.';
-  return `Sealable. It becomes unsealable after ${losses} more server ${losses === 1 ? 'loss' : 'losses'}.`;
-}
-
-export function sealedText(plan: SealPlan, step: SealStep): string {
-  if (plan.place !== 'last') return `Loglet ${plan.logletId} is sealed on ${names(step.whole)}.`;
-  return listOf(
-    `Loglet ${plan.logletId} is sealed; log ${plan.logId} ends at ${step.tail} and accepts no appends.`,
-    step.whole.length > 0
-      ? `All entries up to that position are stored on ${names(step.whole)}.`
-      : 'No reachable server holds all entries of the loglet.',
-    step.whole.length === 0 &&
-      plan.backedUp !== undefined &&
-      `After the reconfiguration, \`vlog-dr restore ${plan.logId}\` brings back the entries that were backed up.`,
-    step.lossFrom !== undefined &&
-      `RECORDED: acknowledged entries starting at ${step.lossFrom} may be missing.`,
-    step.underReplicated &&
-      step.whole.length > 0 &&
-      'UNDER-REPLICATED: these servers are fewer than a commit quorum.',
-  ).join('\n');
-}
-
-/** One line for a plan of several logs. Logs with the same plan share the line. */
-export function sealSummary({ sealable, decision, problems, wouldSettle, tail, needs }: SealPlan): string {
-  if (!sealable)
-    return `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: from ${tail} on.`;
-  if (decision === 'apply' && needs.length > 0) return problems.join(' ');
-  return decision === 'apply' ? 'can be sealed without loss.' : `NOT CHANGED. ${problems.join(' ')}`;
 }
