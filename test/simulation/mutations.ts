@@ -1,4 +1,5 @@
 import { ABSENCE_MUTATIONS } from './absenceMutations.ts';
+import { ADVICE_MUTATIONS } from './adviceMutations.ts';
 import type { Mutation } from './mutation.ts';
 import { STRIPED_MUTATIONS } from './stripedMutations.ts';
 
@@ -416,4 +417,5 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   ...STRIPED_MUTATIONS,
   ...ABSENCE_MUTATIONS,
+  ...ADVICE_MUTATIONS,
 ];

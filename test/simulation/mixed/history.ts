@@ -8,6 +8,7 @@ import { admit } from '../faults.ts';
 import type { RunRecord } from '../run.ts';
 import type { World } from '../sim/world.ts';
 import { MixedCluster } from './cluster.ts';
+import { endWithDisaster } from './endings.ts';
 import { findInformed, planForDisasters } from './plans.ts';
 import { acceptLoss, rebuild, retireSome } from './recoveries.ts';
 
@@ -24,6 +25,7 @@ export async function liveThroughMixedHistory(world: World): Promise<RunRecord> 
   await cluster.append(cluster.rng.between(1, 3));
   for (let n = 0; n < world.scenario.mixedSteps; n += 1) await cluster.rng.pick(STEPS)(cluster);
   await planForDisasters(cluster);
+  await endWithDisaster(cluster);
   return { world, recoveries: [], aftermath: undefined, content: new Map(), plane: undefined };
 }
 

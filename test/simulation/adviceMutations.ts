@@ -1,0 +1,61 @@
+import type { Mutation } from './mutation.ts';
+
+/** Rules that overlook a rollback of the stores, or whose advice leads nowhere. Each of them was once in a release. */
+export const ADVICE_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'overlook a tail that is below the backup',
+    profiles: ['mixed'],
+    edits: [
+      { code: '[tailWentBack, positionsReused, backupDiffers]', instead: '[positionsReused, backupDiffers]' },
+    ],
+  },
+  {
+    name: 'overlook backed-up entries beyond the end of a segment',
+    profiles: ['mixed'],
+    edits: [
+      { code: '[tailWentBack, positionsReused, backupDiffers]', instead: '[tailWentBack, backupDiffers]' },
+    ],
+  },
+  {
+    name: 'count objects as held without comparing them',
+    profiles: ['mixed'],
+    edits: [
+      { code: "{ segment, objects, depth: 'held' }", instead: "{ segment, objects: [], depth: 'held' }" },
+    ],
+  },
+  {
+    name: 'prove a rebuild that ends below the backup',
+    profiles: ['mixed'],
+    edits: [{ code: 'if (end === undefined || backedUp.length === 0) return', instead: 'return' }],
+  },
+  {
+    name: 'refuse to seal a loglet that has no copy left',
+    profiles: ['mixed'],
+    edits: [
+      {
+        code: "if (!isConsented) return 'refuse';",
+        instead: "if (answers.length === 0 || !isConsented) return 'refuse';",
+      },
+    ],
+  },
+  {
+    name: 'accept a loss below the backup',
+    profiles: ['mixed'],
+    edits: [
+      {
+        code: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), known);',
+        instead: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);',
+      },
+    ],
+  },
+  {
+    name: 'expect a copy of a stripe on the servers of another stripe',
+    profiles: ['mixed'],
+    edits: [
+      {
+        code: 'inService: context.inService - new Set(holders).size',
+        instead: 'inService: context.inService',
+      },
+    ],
+  },
+];
