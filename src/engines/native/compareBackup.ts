@@ -85,7 +85,7 @@ function isPosition(result: ObjectResult | undefined): result is Position {
 
 /**
  * The name of an object contains its digest, so an object is downloaded only if it differs, or if the servers hold only a
- * part of it. A writer that cannot decrypt the repository therefore still notices a difference.
+ * part of it.
  */
 async function compareObject(
   { cluster, archive }: CompareDeps,

@@ -8,7 +8,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   RESTORE_UNFINISHED:
     'A restore to a restore point was interrupted. Run the same `restore --to` command again to resume it.',
   ENSEMBLE_SPLIT:
-    'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. Clients do not use the ensemble until it is whole again.',
+    'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. Clients do not use the ensemble until its members have rejoined.',
   METASTORE_SPLIT:
     "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
   CLUSTER_LOST:

@@ -2,6 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import { openExport } from '../../../src/engines/native/heldEntries.ts';
+import type { Repository } from '../../../src/repository/Repository.ts';
+import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
+import { EncryptedRepository } from '../../../src/repository/signed/EncryptedRepository.ts';
+import { PrivateKey } from '../../../src/repository/signed/key.ts';
+import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
 import { RestorePoints } from '../../../src/repository/snapshots/restorePoints.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { namedData } from '../../../src/verbs/backups/pruneData.ts';
@@ -15,6 +20,7 @@ import { LOG, payloads, texts } from '../../support/cluster.ts';
 import { followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';
 import { EVERY_LAYOUT, type Layout, logEndingIn } from '../../support/logletKinds.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
+import { MemoryRepository } from '../../support/memory/repository.ts';
 import { applied, planned } from '../../support/recovery.ts';
 import { newJournal } from '../../support/repairs.ts';
 
@@ -24,8 +30,8 @@ const BACKED_UP = ['first', 'a', 'b', 'c', 'd', 'e'];
 type World = Awaited<ReturnType<typeof logEndingIn>>;
 
 /** The log is backed up to position 6, and its stores are then restored to the copy that ends at 3. */
-async function rolledBack(layout: Layout): Promise<World> {
-  const world = await logEndingIn(layout);
+async function rolledBack(layout: Layout, repository?: Repository): Promise<World> {
+  const world = await logEndingIn(layout, repository && { repository });
   await world.append('a', 'b');
   const putBack = world.takeCopy();
   await world.append('c', 'd', 'e');
@@ -128,6 +134,22 @@ describe('a ZooKeeper loglet that has assigned backed-up positions again', () =>
     zookeeper.wipe();
     await followAdvice(ops);
     expect(await texts(client())).toEqual(['first', 'a', 'b', 'x']);
+  });
+
+  test('is dismissed in a signed and encrypted repository', async () => {
+    const [{ key }, identity] = [PrivateKey.generate(), await newIdentity()];
+    const encrypted = new EncryptedRepository(
+      new MemoryRepository(),
+      ageKeys([identity.recipient], [identity]),
+    );
+    const world = await rolledBack(
+      'zookeeper',
+      new SignedRepository(encrypted, { trusted: [key], own: key }),
+    );
+    await world.append('x');
+    expect(await followAdvice(world.ops)).toEqual(['log dismiss']);
+    expect(await openFindings(world.ops)).toEqual([]);
+    expect(await exported(world)).toEqual(['c', 'd', 'e']);
   });
 
   test('is found by backup and verify although its newest object is unchanged', async () => {

@@ -122,6 +122,7 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
 /** The tail of a last loglet that can be sealed, but that ends below its backup. */
 function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Position | undefined {
   if (loss === undefined) return rebuilt.beyondEnd.found;
+  if (loss.from <= rebuilt.trimPoint) return undefined;
   const stored = last?.live.map(({ state }) => state.localTail) ?? [];
   return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
 }
