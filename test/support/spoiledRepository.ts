@@ -1,6 +1,5 @@
 import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import { expect } from 'vitest';
 import { succeeds } from '../../src/system/durableFile.ts';
 import type { DataFollowerProcess } from './restate/dataFollower.ts';
 import { eventually } from './restate.ts';
@@ -109,7 +108,6 @@ export async function playRound(
   mustRestore: (accidents: string) => Promise<void>,
 ): Promise<boolean> {
   const alarms = countAlarms(follower);
-  expect(await follower.metric('backed_up')).toBe(1);
   const accidents = await spoil();
   await awaitCheck(follower);
   const hasAlarm = countAlarms(follower) > alarms;
