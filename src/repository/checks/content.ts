@@ -25,7 +25,7 @@ const READERS: readonly (readonly [key: RegExp, read: Read])[] = [
     /\.(chunk|entries)$/,
     decodeWith((value, key) => (sha256(value) === digestInKey(key) ? { ok: true, value } : MISMATCH)),
   ],
-  [/\.records$/, readRecordObject],
+  [/\.records$/, (repository, key) => readRecordObject(repository, key, () => false)],
   [/^restore-points\/.*\.json$/, decodeWith(decodeRestorePoint)],
   [/^restate\/\d+\/sets\/.*\.json$/, decodeWith(decodeRegisterSet)],
   [/^restate-bases\/\d+\/bases\/.*\.json$/, decodeWith(decodeBase)],

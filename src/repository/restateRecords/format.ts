@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { finished } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { createDeflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
+import { constants, createDeflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toJson } from '../../core/codec/common.ts';
@@ -138,6 +138,7 @@ const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
 /** Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread cost. */
 const INLINE_BYTES = 256 * 1024;
 const INLINE_DEFLATED_BYTES = 16 * 1024;
+const LARGE_DEFLATED_BYTES = 8 * 1024 * 1024;
 const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
 
 /** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
@@ -146,26 +147,34 @@ export async function encodeRecordObject(key: string, { runs, progress }: Record
   const head = Buffer.from(toJson({ schemaVersion: 1, key, runs: described, progress }));
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32BE(head.length);
-  const parts = [MAGIC, ...(await deflateParts([length, head, ...runs.map(({ bytes }) => bytes)]))];
-  const digest = parts.reduce((hash, part) => hash.update(part), createHash('sha256')).digest();
-  return Buffer.concat([...parts, digest]);
+  const parts = [length, head, ...runs.map(({ bytes }) => bytes)];
+  const size = sumBy(parts, (part) => part.length);
+  // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place. Deflate grows
+  // its input by less than an eighth, and the unused pages of a large buffer take no memory.
+  const stored = Buffer.allocUnsafe(MAGIC.length + size + (size >> 3) + 64 + DIGEST_BYTES);
+  let end = MAGIC.copy(stored);
+  const add = (bytes: Buffer): void => {
+    stored.set(bytes, end);
+    end += bytes.length;
+  };
+  if (size < INLINE_BYTES) add(deflateRawSync(Buffer.concat(parts), { level: DEFLATE.level }));
+  else {
+    const deflate = createDeflateRaw(DEFLATE).on('data', add);
+    for (const part of parts) deflate.write(part);
+    await finished(deflate.end());
+  }
+  add(createHash('sha256').update(stored.subarray(0, end)).digest());
+  return stored.subarray(0, end);
 }
 
-/** Large content is not joined, because every copy of a large record adds to the follower's peak memory. */
-async function deflateParts(parts: readonly Buffer[]): Promise<Buffer[]> {
-  if (sumBy(parts, ({ length }) => length) < INLINE_BYTES)
-    return [deflateRawSync(Buffer.concat(parts), { level: DEFLATE.level })];
-  const [deflate, deflated] = [createDeflateRaw(DEFLATE), [] as Buffer[]];
-  deflate.on('data', (part: Buffer) => deflated.push(part));
-  for (const part of parts) deflate.write(part);
-  await finished(deflate.end());
-  return deflated;
-}
-
-/** Returns `undefined` if the object does not exist. Throws `UnknownVersion` if it is intact but cannot be understood. */
+/**
+ * Returns `undefined` if the object does not exist. Throws `UnknownVersion` if it is intact but cannot be understood. A large
+ * object is inflated only if `isNeeded` accepts one of its runs. Otherwise its runs have no bytes.
+ */
 export async function readRecordObject(
   repository: Repository,
   key: string,
+  isNeeded: (run: Omit<Run, 'bytes'>) => boolean = () => true,
 ): Promise<Decoded<RecordObject> | undefined> {
   let stored: Uint8Array | undefined;
   try {
@@ -181,19 +190,34 @@ export async function readRecordObject(
   try {
     if (!MAGIC.equals(checked.subarray(0, MAGIC.length))) throw new RangeError('unknown format');
     const deflated = checked.subarray(MAGIC.length);
-    const content =
-      deflated.length < INLINE_DEFLATED_BYTES
-        ? inflateRawSync(deflated)
-        : await promisify(inflateRaw)(deflated, INFLATE);
-    return parseContent(key, content);
+    const described = deflated.length < LARGE_DEFLATED_BYTES ? undefined : describeContent(key, deflated);
+    if (described?.ok && !described.value.runs.some(isNeeded)) return described;
+    return await inflateContent(key, deflated);
   } catch (cause) {
     throw new UnknownVersion(`read ${key}`, cause);
   }
 }
 
-function parseContent(key: string, content: Buffer): Decoded<RecordObject> {
+function parseHead(content: Buffer): z.infer<typeof headSchema> {
+  const end = LENGTH_BYTES + content.readUInt32BE(0);
+  return headSchema.parse(JSON.parse(content.toString('utf8', LENGTH_BYTES, end)));
+}
+
+function describeContent(key: string, deflated: Uint8Array): Decoded<RecordObject> {
+  const start = deflated.subarray(0, INLINE_BYTES);
+  const head = parseHead(inflateRawSync(start, { finishFlush: constants.Z_SYNC_FLUSH }));
+  if (head.key !== key) return MISPLACED;
+  const runs = head.runs.map(({ sizeBytes: _, ...run }) => ({ ...run, bytes: Buffer.alloc(0) }));
+  return { ok: true, value: { runs, ...(head.progress && { progress: head.progress }) } };
+}
+
+async function inflateContent(key: string, deflated: Uint8Array): Promise<Decoded<RecordObject>> {
+  const content =
+    deflated.length < INLINE_DEFLATED_BYTES
+      ? inflateRawSync(deflated)
+      : await promisify(inflateRaw)(deflated, INFLATE);
   let at = LENGTH_BYTES + content.readUInt32BE(0);
-  const head = headSchema.parse(JSON.parse(content.toString('utf8', LENGTH_BYTES, at)));
+  const head = parseHead(content);
   if (head.key !== key) return MISPLACED;
   const runs = head.runs.map(({ sizeBytes, ...run }) => {
     at += sizeBytes;

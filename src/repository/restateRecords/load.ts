@@ -133,9 +133,9 @@ class Loader {
       const [first, last] = [refs[0], refs.at(-1)];
       if (first === undefined || last === undefined) continue;
       if (last.sequence - first.sequence + 1 !== refs.length) return undefined;
-      const [oldest, newest] = await Promise.all(
-        [first, last].map(({ key }) => readRecordObject(this.#repository, key)),
-      );
+      const describe = ({ key }: BatchRef) => readRecordObject(this.#repository, key, () => false);
+      const oldest = await describe(first);
+      const newest = first === last ? oldest : await describe(last);
       if (!oldest?.ok || !newest?.ok || !followsOn(oldest.value, progress)) return undefined;
       progress = mergeProgress(progress, newest.value.progress ?? saved);
     }
@@ -181,11 +181,13 @@ class Loader {
 
   /** Reads one writer's batches from the newest backwards, until the checkpoint covers the rest. */
   async #readBack(refs: readonly BatchRef[], saved: Progress): Promise<RecordObject[]> {
+    const isPending = ({ logId, to }: Omit<Run, 'bytes'>): boolean =>
+      to > (findExtent(saved, logId)?.next ?? 0n);
     const batches: RecordObject[] = [];
     for (let end = refs.length; end > 0; end -= PARALLEL_READS) {
       const group = refs.slice(Math.max(0, end - PARALLEL_READS), end);
       const read = await TaskPool.each(group, PARALLEL_READS, async ({ key }) => {
-        const found = await readRecordObject(this.#repository, key);
+        const found = await readRecordObject(this.#repository, key, isPending);
         if (found?.ok) return [found.value];
         // A batch that has disappeared was compacted. If its records are needed, they are reported as a hole.
         if (found !== undefined) this.#report(key, found);

@@ -1,4 +1,7 @@
+import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { findDamage } from '../../../src/repository/checks/content.ts';
+import { encodeRecordObject, readRecordObject } from '../../../src/repository/restateRecords/format.ts';
 import type { HistoryWriter } from '../../../src/repository/restateRecords/HistoryWriter.ts';
 import { RecordArchive } from '../../../src/repository/restateRecords/RecordArchive.ts';
 import { encodeRun } from '../../../src/repository/restateRecords/runs.ts';
@@ -36,6 +39,20 @@ async function damage(repository: MemoryRepository, key = ''): Promise<void> {
   bytes.writeUInt8(bytes.readUInt8(20) ^ 1, 20);
   await repository.put(key, bytes);
 }
+
+test('a large, incompressible record is stored intact, and its object is checked without being inflated', async () => {
+  const repository = new MemoryRepository();
+  const body = randomBytes(8_500_000);
+  const run = encodeRun(0, [{ lsn: 1n, createdAt: 1n, keys: Buffer.of(), body }]);
+  const stored = await encodeRecordObject('a.records', { runs: [run] });
+  for (const key of ['a.records', 'b.records']) await repository.put(key, stored);
+  const read = await readRecordObject(repository, 'a.records');
+  expect(read?.ok && read.value.runs[0]?.bytes.equals(run.bytes)).toBe(true);
+  expect(await findDamage(repository, 'a.records')).toBeUndefined();
+  expect(await findDamage(repository, 'b.records')).toContain('different key');
+  await repository.put('a.records', Buffer.from(stored).fill(0, 8_000_000, 8_000_100));
+  expect(await findDamage(repository, 'a.records')).toContain('checksum');
+});
 
 test('reads any range across chunks and batches', async () => {
   const reader = await (await setUp()).archive.open(1);

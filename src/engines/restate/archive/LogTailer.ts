@@ -80,7 +80,7 @@ export class LogTailer {
     const { committed, isExact } = await this.#findTail(view, segments);
     if (isExact && committed < extent.next) return { kind: 'diverged' };
     const known = { kind: 'read', ...(isExact && { tail: committed }) } as const;
-    const comparison = await this.#compareLast(view, segments, extent);
+    const comparison = await this.#compareLast(view, segments, extent, lane);
     if (comparison === 'differs') return { kind: 'diverged' };
     if (comparison === 'unreadable')
       return { kind: 'read', records: [], extent, hasMore: false, obstacle: unreachable(extent.next - 1n) };
@@ -159,11 +159,13 @@ export class LogTailer {
     view: ClusterView,
     segments: readonly Segment[],
     { next, last }: LogExtent,
+    lane: LargeRecordLane | undefined,
   ): Promise<'same' | 'differs' | 'unreadable'> {
     if (this.#comparedIn === view.revision || last?.createdAt === undefined) return 'same';
     if (next - 1n < (segments[0]?.base ?? next)) return 'same';
     const { loglet, end } = locate(segments, next - 1n);
-    const { records, resumesAt } = await this.#read(view, loglet, { from: next - 1n, to: next, budget: 1 });
+    const ask = (limits: ReadLimits) => this.#read(view, loglet, { from: next - 1n, to: next, ...limits });
+    const { records, resumesAt } = await (lane?.readAgain(ask, this.#previousBytes) ?? ask({ budget: 1 }));
     const [record] = records;
     if (record !== undefined && record.createdAtNs !== last.createdAt) return 'differs';
     // If the segment has ended here, its unreachable nodes must not block the next segment.

@@ -31,6 +31,12 @@ export class LargeRecordLane {
   readonly #turn = new Semaphore(1);
   #room = ROUND_BYTES;
 
+  /** Reads a record again that is known to have this size, and that the round does not retain. */
+  readAgain<T>(read: (limits: ReadLimits) => Promise<T>, bytes: number): Promise<T> {
+    if (bytes <= LARGE_BYTES) return read({ budget: 1 });
+    return this.#turn.take(() => read({ budget: 1, hedgeMs: HEDGE_MS }));
+  }
+
   /** Returns `undefined` if the log's next record is large and has to wait for a later round. */
   async read<T extends Read>(
     read: (limits: ReadLimits) => Promise<T>,

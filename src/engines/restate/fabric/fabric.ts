@@ -3,6 +3,7 @@ import { largest } from '../../../core/compare.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { splitLogletId } from '../../../core/restate/loglets.ts';
 import type { NewRecord, StoredRecord } from '../../../core/restate/records.ts';
+import { collectBuffersPromptly } from '../../../system/garbage.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../Cluster.ts';
 import type { RestateClient } from '../client.ts';
 import { encodeMessage, type Field, lengthPrefixed, Message } from '../format/bilrost.ts';
@@ -176,6 +177,7 @@ export class Fabric implements RecordAccess {
     for (let tries = 1; ; tries += 1) {
       try {
         const reply = await connection.call(call);
+        if (reply.length > 2 * READ_BYTES) collectBuffersPromptly();
         return decoded(address, () => new Message(reply));
       } catch (error) {
         if (!isPortError(error, 'unavailable') || !connection.isOpen || tries === TRIES) throw error;
