@@ -2,7 +2,8 @@
 export interface NodeContents {
   readonly name: string;
   readonly address: string;
-  readonly isRunning: boolean;
+  /** Whether it answered as a log-server. Other nodes never hold records, so their empty disks show no loss. */
+  readonly isLogServer: boolean;
   /** `unknown`: neither the node nor its directory could be examined. */
   readonly holds: 'nothing' | 'this cluster' | 'another cluster' | 'unknown';
   /** Present if the node holds another cluster. */
@@ -50,11 +51,16 @@ export function judgeRemains(remains: Remains): LossKind | undefined {
   if (!hadRecords) return undefined;
   const others = nodes.flatMap(({ other }) => other ?? []);
   const hasOwn = nodes.some(({ holds }) => holds === 'this cluster');
-  if (others.length > 0)
-    return !hasOwn && others.every((other) => isAccidental(other, clusterName)) ? 'provisioned' : undefined;
+  const logServers = nodes.filter(({ isLogServer }) => isLogServer);
+  if (others.length > 0) {
+    const hasTakenOver = !hasOwn && logServers.some(({ other }) => other !== undefined);
+    return hasTakenOver && others.every((other) => isAccidental(other, clusterName))
+      ? 'provisioned'
+      : undefined;
+  }
   if (isMarkedLost) return 'marked';
   if (hasOwn) return shortLogs.length > 0 ? 'short' : undefined;
-  return nodes.some(({ holds, isRunning }) => holds === 'nothing' && isRunning) ? 'empty' : undefined;
+  return logServers.some(({ holds }) => holds === 'nothing') ? 'empty' : undefined;
 }
 
 /** A renamed node also starts empty, but its old data is then likely to be in the directory of its old name. */

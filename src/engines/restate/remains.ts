@@ -72,7 +72,8 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
   const ownName = cached?.nodes.find((node) => node.id === id)?.name;
   // If the configuration has no `nodes`, a location's name is its address.
   const configured = location?.name === location?.address ? undefined : location?.name;
-  const head = { name: configured ?? ownName ?? address, address, isRunning: answer.kind === 'answered' };
+  const isLogServer = answer.kind === 'answered' && answer.ident.roles.includes('log-server');
+  const head = { name: configured ?? ownName ?? address, address, isLogServer };
   if (cached?.fingerprint === backedUp.fingerprint) return { ...head, holds: 'this cluster' };
   const marker = location && (await readMarker(search, location));
   if (cached !== undefined && answer.kind === 'answered') {
@@ -81,7 +82,7 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
       name: cached.clusterName,
       mayHaveOldRecords:
         (marker !== 'none' && marker?.fingerprint === backedUp.fingerprint) ||
-        (answer.ident.roles.includes('log-server') && (await mayHaveOldRecords(search, observed))),
+        (isLogServer && (await mayHaveOldRecords(search, observed))),
       ...(ownName !== undefined && ownName !== head.name && { renamedTo: ownName }),
     };
     return { ...head, holds: 'another cluster', other };
@@ -94,10 +95,10 @@ async function examineNode(search: Search, observed: NodeEvidence): Promise<Node
   }
   if ((fingerprint ?? nodeId) !== undefined) return { ...head, holds: 'this cluster' };
   if (answer.kind === 'silent') return { ...head, holds: marker === undefined ? 'unknown' : 'nothing' };
-  const { roles, metadataServer } = answer.ident;
+  const { metadataServer } = answer.ident;
   if (id !== undefined || metadataServer === 'MEMBER' || metadataServer === 'STANDBY')
     return { ...head, holds: 'this cluster' };
-  if (!roles.includes('log-server')) return { ...head, holds: 'nothing' };
+  if (!isLogServer) return { ...head, holds: 'nothing' };
   const copies = await attempt(() => deps.cluster.copies(address, listOldLoglets(backedUp)));
   if (isPortError(copies)) return { ...head, holds: 'unknown' };
   return { ...head, holds: copies.some(showsExistence) ? 'this cluster' : 'nothing' };

@@ -46,6 +46,16 @@ async function assess(deps: RestateDeps) {
   return { codes: findings.map(({ code }) => code), text, logs, next: next?.command.toString() };
 }
 
+function asWorkers(cluster: RestateCluster): RestateCluster {
+  const observe = async () =>
+    (await cluster.observe()).map(({ address, answer }) => ({
+      address,
+      answer:
+        answer.kind === 'silent' ? answer : { ...answer, ident: { ...answer.ident, roles: ['worker'] } },
+    }));
+  return { ...cluster, observe };
+}
+
 async function withRestoredSuccessor(): Promise<SetBackups> {
   const backups = await backUpLab();
   const source = { fingerprint: String(FINGERPRINT), at: BACKED_UP_AT };
@@ -121,6 +131,7 @@ describe('assess does not report a total loss', () => {
   test.each([
     ['if only the metadata is lost', waitingNodes({ 1: 60n, 2: 60n, 3: 60n }), 'METASTORE_LOST'],
     ['if one of three disks is empty', waitingNodes({ 1: 0n, 2: 60n, 3: 60n }), 'METASTORE_LOST'],
+    ['if the only reachable node is not a log-server', asWorkers(waitingNodes({ 1: 0n })), 'METASTORE_LOST'],
     ['if no node answers', waitingNodes({}), 'SERVER_UNREACHABLE'],
     ['if a cluster was provisioned over the old records', provisioned({}, BACKED_UP_AT - 1), 'WRONG_CLUSTER'],
     ['if a cluster with another name answers', provisioned({ name: 'other' }), 'WRONG_CLUSTER'],
