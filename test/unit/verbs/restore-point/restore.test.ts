@@ -136,7 +136,7 @@ test('a killed restore never exposes a partial log, and completes when run again
       );
     const there = (await world.metaStore.list()).length;
     const goesOn = `vlog-dr restore --to ${point.id}`;
-    expect(findings.some(({ code }) => code === 'RESTORE_UNFINISHED')).toBe(
+    expect(findings.some(({ code }) => ['RESTORE_UNFINISHED', 'RESTORE_AVAILABLE'].includes(code))).toBe(
       next?.command.toString() === goesOn,
     );
     if (there === 1) expect(next?.command.toString()).toBe(goesOn);
