@@ -8,6 +8,8 @@ import type { AssessedLog, Assessment } from './result.ts';
 type Segment = AssessedLog['segments'][number];
 type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';
 
+const ROLLBACKS: ReadonlySet<string> = new Set(['TAIL_WENT_BACK', 'BACKUP_DIFFERS', 'POSITIONS_REUSED']);
+
 /**
  * Describes one log in full: its chain, the failures that it can still tolerate, its losses, and the verdict of a
  * rebuild.
@@ -15,9 +17,13 @@ type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';
 export function logText(log: AssessedLog, assessment: Assessment, hasPicture: boolean): string[] {
   const isEvidence = log.chainFrom === 'evidence';
   const version = isEvidence ? `possibly version ${log.version}` : `version ${log.version}`;
+  const isRolledBack = assessment.findings.some(
+    ({ code, logId }) => logId === log.logId && ROLLBACKS.has(code),
+  );
+  const taking = isRolledBack ? 'takes appends, but has lost entries' : 'OK, takes appends';
   return listOf(
     '',
-    `Log ${log.logId}: ${log.writable ? 'OK, takes appends' : takingText(log)}; ${tailText(log)}; ${version}`,
+    `Log ${log.logId}: ${log.writable ? taking : takingText(log)}; ${tailText(log)}; ${version}`,
     isEvidence && '  The MetaStore has no chain of this log. Servers and backups show this one:',
     ...(hasPicture ? pictureText(logPicture(log, assessment)) : []),
     ...segmentsText(log),

@@ -16,6 +16,7 @@ import { observeAndPlan } from '../../../src/verbs/restore/log/observe.ts';
 import { heldLog } from '../../../src/verbs/restore/native/observe.ts';
 import { createNativePoint } from '../../../src/verbs/restore-point/native/create.ts';
 import { verify } from '../../../src/verbs/verify/command.ts';
+import { printedAssessment } from '../../support/assessment.ts';
 import { LOG, payloads, texts } from '../../support/cluster.ts';
 import { followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';
 import { EVERY_LAYOUT, type Layout, logEndingIn } from '../../support/logletKinds.ts';
@@ -57,7 +58,9 @@ function createPoint({ ops, archive }: World) {
 describe.each(EVERY_LAYOUT)('a %s loglet that ends below its backup', (layout) => {
   test('is critical, is not reconfigured, and has every backed-up entry after the advice', async () => {
     const { ops, append, backUp, client } = await rolledBack(layout);
-    const { findings, logs } = await assess(ops);
+    const assessment = await assess(ops);
+    const { findings, logs } = assessment;
+    expect(printedAssessment(assessment)).not.toContain('Log 1: OK');
     expect(findings[0]).toMatchObject({ code: 'TAIL_WENT_BACK', severity: 'critical' });
     expect(logs[0]?.loss.possiblyLost).toEqual([{ from: 3n }]);
     expect((await verify(ops)).verdict).toBe('loss');
