@@ -214,10 +214,14 @@ class Run {
       for (const [logId, { records }] of logs.entries())
         while (truth.log(logId).records.length <= records.length) truth.work();
     // A base that fails is tried again after at most five minutes.
-    for (const ms of [800, 800, 800, 400_000, 800, 800]) await world.pass(ms);
+    const follower = last(this.#followers.filter(({ callsLeft }) => callsLeft > 0));
+    for (let tries = 0; tries < 3; tries += 1) {
+      for (const ms of [400_000, 800, 800]) await world.pass(ms);
+      if (follower.follower.status().isBackedUp) break;
+    }
     this.#work();
     truth.deliverAll();
     for (const ms of [800, 6_000]) await world.pass(ms);
-    await checkCaughtUp(world, last(this.#followers.filter(({ callsLeft }) => callsLeft > 0)));
+    await checkCaughtUp(world, follower);
   }
 }

@@ -1,4 +1,4 @@
-import type { ArchivedRecord, History } from '../../../core/restate/history.ts';
+import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
 import type { BaseRef, Bases } from '../../../repository/restateBases/Bases.ts';
 import type { Base, BaseLog } from '../../../repository/restateBases/format.ts';
 import {
@@ -92,6 +92,8 @@ export async function findMomentByRecords(source: Source, stated: number): Promi
 export async function isContinued(source: Source, moment: number): Promise<boolean> {
   const matches = await TaskPool.each(source.base.logs, PARALLEL_READS, async (log) => {
     const { records = [], ...rest } = log;
+    const extent = source.archive && findExtent(source.archive.history, log.logId);
+    if ((extent?.next ?? 0n) < log.end) return false;
     const archived = await readLast(source, rest);
     if (archived === undefined) return true;
     if (records.length === 0) return toMilliseconds(archived) <= moment + ROLLBACK_MS;

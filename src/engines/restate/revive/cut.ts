@@ -1,6 +1,6 @@
 import type { SetBackups } from '../../../repository/registerSets.ts';
 import { type BaseRef, Bases } from '../../../repository/restateBases/Bases.ts';
-import { findLastRecordTimes } from '../../../repository/restateRecords/moments.ts';
+import { findHistoryEnd, findLastRecordTimes } from '../../../repository/restateRecords/moments.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import { type Candidate, findMomentByRecords, isContinued, listCandidates } from './candidates.ts';
 import { ServiceLedger } from './ServiceLedger.ts';
@@ -122,7 +122,11 @@ async function tryCandidate(
   }
   if (isPoint(source) && !(await isContinued(source, earliest))) source = { bases, base };
   await checkBase(source, searching);
-  const at = source.archive === undefined ? earliest : Math.max(earliest, Math.min(wanted, until));
+  // The summary assumes that every listed batch is intact, so the history may end earlier now that all were read.
+  const read = source.archive?.history;
+  const isShorter = read !== undefined && (read.completeUntil ?? 0) < (history?.completeUntil ?? 0);
+  const end = isShorter ? Math.min(until, findHistoryEnd(read, [times])) : until;
+  const at = read === undefined ? earliest : Math.max(earliest, Math.min(wanted, end));
   const found = await cutByTime(searching, source, { at, earliest });
   // If the base is really later than the wanted moment, its registers may be too.
   if (times.moment > wanted && !found.cut.inForce.isLogged) return undefined;

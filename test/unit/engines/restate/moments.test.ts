@@ -206,3 +206,14 @@ test('a base does not use the snapshot that Restate keeps from before a rollback
   expect(await backUpOnce(world, world.spawn(0))).toMatch(/done$/);
   expect(await countRestored(world, Infinity)).toBe(countRecords(world));
 });
+
+test('a moment after a damaged batch is refused although the newest batch is intact', async () => {
+  const world = createWorld();
+  await follow(world);
+  const before = await keysWith(world.repository, '/batches/');
+  const moment = await work(world);
+  const [key = ''] = (await keysWith(world.repository, '/batches/')).filter((one) => !before.includes(one));
+  await pass(world, 6_000);
+  await world.repository.put(key, Buffer.from('damaged'));
+  expect(await countRestored(world, moment)).toBeInstanceOf(DrError);
+});
