@@ -150,8 +150,8 @@ export interface RestateCluster {
   settings(): Promise<readonly NodeSettings[]>;
   /** Whether the answering node is configured with a partition snapshot repository. Never returns its location. */
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'>;
-  /** The snapshot destinations of the nodes that have one; `undefined` if unknown. They may contain secrets. */
-  snapshotDestinations(): Promise<readonly string[] | undefined>;
+  /** The snapshot destinations of the nodes that answer, with `null` for none. They may contain secrets. */
+  snapshotDestinations(): Promise<readonly (string | null)[]>;
   /** A node reports these even before it has joined a cluster. */
   capabilities(address: string): Promise<Capabilities>;
   /** The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions nothing. */

@@ -203,7 +203,7 @@ export class GrpcRestateCluster implements RestateCluster {
     return snapshotRepository(this.#query);
   }
 
-  snapshotDestinations(): Promise<readonly string[] | undefined> {
+  snapshotDestinations(): Promise<readonly (string | null)[]> {
     return snapshotDestinations(this.#query);
   }
 

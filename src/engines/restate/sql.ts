@@ -198,10 +198,9 @@ export async function snapshotRepository(query: Query): Promise<'configured' | '
   return row.missing === true ? 'none' : 'configured';
 }
 
-export async function snapshotDestinations(query: Query): Promise<readonly string[] | undefined> {
+export async function snapshotDestinations(query: Query): Promise<readonly (string | null)[]> {
   const rows = await query("SELECT value FROM config WHERE key = 'worker.snapshots.destination'");
-  if (rows === undefined || rows.length === 0) return undefined;
-  return rows.map(({ value }) => toText(value)).filter((value) => value !== 'null');
+  return (rows ?? []).map(({ value }) => (value === 'null' ? null : toText(value)));
 }
 
 function toText(cell: unknown): string {

@@ -138,7 +138,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe: `Write the partition table. The partitions start, and call the ${isCopy ? 'mapped ' : ''}deployments.`,
         run: async (input) => {
           // Storing the records can take long, and a run may be resumed much later.
-          if (isCopy) await assertOwnDestination(input.deps, destination);
+          if (isCopy) await assertOwnDestination(input, plan);
           await assertOldClusterStopped(input);
           await writePartitions(input, layOut(input, members.value));
         },
@@ -225,7 +225,7 @@ async function awaitNodes(input: Restoring): Promise<Members> {
     plan.nodes.map(({ address }) => address),
   );
   assertCompatible(input.old, members);
-  if (plan.copy !== undefined) await assertOwnDestination(deps, plan.destination);
+  if (plan.copy !== undefined) await assertOwnDestination(input, plan);
   if (plan.logs.some(({ from }) => from > 1n) && (await deps.cluster.snapshotRepository()) === 'none')
     throw new DrError('E_CONFIG', {
       message:

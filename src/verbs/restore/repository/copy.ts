@@ -1,13 +1,14 @@
 import { type Options, usageError } from '../../../cli/options.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import type { RestateDeps } from '../../../engines/restate/observe.ts';
+import type { RestateContext } from '../../../engines/restate/observe.ts';
 import {
   type CopyMapping,
   listEndpoints,
   type Mapped,
   withoutPassword,
 } from '../../../engines/restate/revive/copySchema.ts';
+import { pollUntil } from '../../../system/retry.ts';
 
 /** `restore --as-copy`: the operator's mappings, and the check that the copy's nodes write to no place of the original. */
 
@@ -96,21 +97,27 @@ function checkKind(deployment: Mapped): Mapped {
   throw usageError(`--map-deployment: ${id} needs an address that begins with http:// or https://.`);
 }
 
+/** A node answers queries a moment after it has joined. */
+const REPORTING = { forMs: 60_000, everyMs: 250 };
+
 /**
  * Nodes that were configured like the original's would write their snapshots into its destination. They report their
  * settings only after they have joined, so this is checked before their partitions start.
  */
 export async function assertOwnDestination(
-  { cluster }: RestateDeps,
-  destination: string | undefined,
+  { deps, clock }: RestateContext,
+  { destination, nodes }: { readonly destination?: string; readonly nodes: readonly unknown[] },
 ): Promise<void> {
   const locate = (url: string): string => url.replace(/^\w+:\/\/([^/]*@)?|\/*(\?.*)?$/g, '');
-  const found = await cluster.snapshotDestinations();
-  const foreign = found?.find((url) => destination === undefined || locate(url) !== locate(destination));
-  if (found !== undefined && foreign === undefined) return;
+  const isComplete = (urls: readonly unknown[]): boolean => urls.length >= nodes.length;
+  const found = await pollUntil(clock, REPORTING, () => deps.cluster.snapshotDestinations(), isComplete);
+  const foreign = found
+    .flatMap((url) => url ?? [])
+    .find((url) => destination === undefined || locate(url) !== locate(destination));
+  if (isComplete(found) && foreign === undefined) return;
   const problem =
     foreign === undefined
-      ? 'The nodes of the copy do not report their snapshot destination'
+      ? 'Some nodes of the copy do not report their snapshot destination'
       : `A node of the copy has the snapshot destination ${locate(foreign)}`;
   throw new DrError('E_CONFIG', {
     message: `${problem}, which may be that of the original cluster. No partition was started.`,

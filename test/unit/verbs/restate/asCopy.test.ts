@@ -7,7 +7,7 @@ import {
   encodeFlexbuffers,
   formatJson,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe.ts';
+import type { RestateContext } from '../../../../src/engines/restate/observe.ts';
 import { isolateRegisters } from '../../../../src/engines/restate/revive/copySchema.ts';
 import {
   assertOwnDestination,
@@ -103,14 +103,22 @@ test('deployments in the compact encoding are left out, and cannot be mapped', (
 });
 
 test('refuses nodes that would write their snapshots anywhere but to the destination of the copy', async () => {
-  const check = (found: string[] | undefined, destination?: string) =>
-    assertOwnDestination(
-      { cluster: { snapshotDestinations: async () => found } } as unknown as RestateDeps,
-      destination,
-    );
-  await check(['s3://b/copy/'], 's3://b/copy');
-  await check([]);
+  /** The two nodes report nothing at first, as nodes do that have only just joined. */
+  const check = (found: (string | null)[], destination?: string) => {
+    let now = 0;
+    const clock = {
+      now: () => now,
+      sleep: async (): Promise<void> => {
+        now += 10_000;
+      },
+    };
+    const cluster = { snapshotDestinations: async () => (now === 0 ? [] : found) };
+    const context = { deps: { cluster }, clock } as unknown as RestateContext;
+    return assertOwnDestination(context, { nodes: [1, 2], ...(destination && { destination }) });
+  };
+  await check(['s3://b/copy/', null], 's3://b/copy');
+  await check([null, null]);
   await expect(check(['s3://b/copy', 's3://key:secret@b/prod'], 's3://b/copy')).rejects.toThrow(' b/prod,');
-  await expect(check(['s3://b/prod'])).rejects.toThrow('b/prod');
-  await expect(check(undefined, 's3://b/copy')).rejects.toThrow('do not report');
+  await expect(check(['s3://b/prod', null])).rejects.toThrow('b/prod');
+  await expect(check(['s3://b/copy'], 's3://b/copy')).rejects.toThrow('do not report');
 });
