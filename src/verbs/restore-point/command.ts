@@ -66,6 +66,8 @@ async function releaseWithheld(connection: RestateConnection, isWatching: boolea
 
 function nameIn(options: Options): string | undefined {
   const name = options.text('name');
+  if (name === 'latest')
+    throw usageError('--name cannot be `latest`, because that word always selects the newest restore point.');
   const parsed = pointNameSchema.optional().safeParse(name);
   if (parsed.success) return name;
   throw usageError(

@@ -89,3 +89,8 @@ test.each([
   expect((await runMain(['serve', 'logserver', ...flags, ...wrong])).code).toBe(2);
   expect(await readdir(dir)).toEqual([]);
 });
+
+test('refuses to name a restore point latest', async () => {
+  const { code, stderr } = await runMain(['restore-point', 'create', '--name', 'latest']);
+  expect([code, stderr]).toEqual([2, expect.stringContaining('--name cannot be `latest`')]);
+});
