@@ -38,8 +38,8 @@ const GROUPS: Readonly<Record<string, string>> = {
   'restore-point': 'create and inspect consistent moments of the whole cluster',
 };
 
-/** The commands grouped by task, as `vlog-dr` shows them when it is run without arguments. */
-const WANTED: readonly (readonly [what: string, commands: readonly string[]])[] = [
+/** The commands grouped by task, as `vlog-dr` shows them in `--help` and when it is run without arguments. */
+const TASKS: CommandTable['tasks'] = [
   ['Diagnose', ['guide', 'assess', 'doctor', 'verify']],
   ['Resume appends', ['reconfigure', 'seal', 'admit', 'retire', 'fence']],
   ['Recover lost data', ['rebuild-metastore', 'force-new-cluster', 'repair', 'restore', 'empty-nodes']],
@@ -48,19 +48,30 @@ const WANTED: readonly (readonly [what: string, commands: readonly string[]])[] 
   ['Set up and operate', ['init', 'keys', 'log', 'serve', 'schema', 'completion']],
 ];
 
+const SUGGESTIONS = new Map([
+  ['status', 'assess'],
+  ['health', 'assess'],
+  ['recover', 'guide'],
+  ['backups create', 'backup'],
+  ['backup create', 'backup'],
+  ['backup status', 'assess'],
+  ['backup restore', 'restore'],
+  ...backups.map(({ path }) => [path.replace('backups', 'backup'), path] as const),
+]);
+
 function startText(): string {
   return [
     'Something wrong? `vlog-dr guide`',
     'It assesses your cluster, and walks you through the recovery.',
     '',
-    ...WANTED.map(([what, commands]) => `${what.padEnd(27)}${commands.join(', ')}`),
+    ...TASKS.map(([what, commands]) => `${what.padEnd(27)}${commands.join(', ')}`),
     '',
     '`vlog-dr COMMAND --help` explains a command; `vlog-dr --help` lists them all.',
     '',
   ].join('\n');
 }
 
-/** In the order of `--help`. */
+/** In the order of the manual. */
 const COMMANDS: readonly CommandSpec<App>[] = [
   ...assess,
   ...init,
@@ -110,5 +121,7 @@ const COMMANDS: readonly CommandSpec<App>[] = [
 export const COMMAND_TABLE: CommandTable<App> = {
   commands: withEarlierCommands(COMMANDS),
   groups: GROUPS,
+  tasks: TASKS,
+  suggestions: SUGGESTIONS,
   start: startText(),
 };

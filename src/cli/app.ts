@@ -244,10 +244,14 @@ export const PLAN_OPTIONS: NonNullable<CommandSpec['options']> = [
  * them.
  */
 export interface CommandTable<A = never> {
-  /** In the order of `--help`. */
+  /** In the order of the manual. */
   readonly commands: readonly CommandSpec<A>[];
   /** Titles of the commands that only group others. */
   readonly groups: Readonly<Record<string, string>>;
+  /** The headings of `--help`, each with the first words of its commands. */
+  readonly tasks: readonly (readonly [task: string, commands: readonly string[]])[];
+  /** Commands that people expect from other tools, each with the command that does the job here. */
+  readonly suggestions: ReadonlyMap<string, string>;
   /** The text that the program prints when it is run without arguments. */
   readonly start: string;
 }

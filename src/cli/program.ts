@@ -66,7 +66,7 @@ export function parseCommandLine<A>(
     program.parse([...argv], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    if (error.exitCode !== 0) throw usageFrom(error, complaint);
+    if (error.exitCode !== 0) throw suggestCommand(table, program.args) ?? usageFrom(error, complaint);
   }
   return invocation === undefined ? { printed } : { printed, invocation };
 }
@@ -91,13 +91,30 @@ function buildProgram<A>(
     .addHelpText('after', `\nExit codes: ${exitCodesText()}`);
   for (const [flags, text] of GLOBAL_OPTIONS) program.option(flags, text);
   const groups = new Map<string, Command>();
-  for (const spec of table.commands) {
+  const order = table.tasks.flatMap(([, commands]) => commands);
+  const rank = ({ path }: CommandSpec<A>) => order.indexOf(path.split(' ')[0] ?? '');
+  for (const spec of table.commands.toSorted((a, b) => rank(a) - rank(b))) {
     const [first = '', verb] = spec.path.split(' ');
+    const [task = 'Commands'] = table.tasks.find(([, commands]) => commands.includes(first)) ?? [];
+    program.commandsGroup(`${task}:`);
     if (verb !== undefined && !groups.has(first))
       groups.set(first, program.command(first).description(table.groups[first] ?? ''));
     declare(groups.get(first) ?? program, spec, found);
   }
-  return program;
+  // Declaring `help` explicitly lists it under the last heading.
+  return program.helpCommand(true);
+}
+
+/** Commander suggests only similar spellings, and would report `backup list` as an excess argument. */
+function suggestCommand<A>({ suggestions }: CommandTable<A>, words: readonly string[]): DrError | undefined {
+  const typed = [words.slice(0, 2).join(' '), words[0] ?? ''].find((one) => suggestions.has(one));
+  if (typed === undefined) return undefined;
+  const problem = `There is no command "${typed}".`;
+  return new DrError('E_USAGE', {
+    message: `${problem} Nothing was done.`,
+    hint: `Did you mean \`vlog-dr ${suggestions.get(typed)}\`?`,
+    context: { problem },
+  });
 }
 
 function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: Invocation<A>) => void): void {

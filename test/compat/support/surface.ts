@@ -32,7 +32,9 @@ export async function readCommands(build: Build, path: string[] = []): Promise<S
   const flags = [...section('Options').matchAll(/^ {2}(--[a-z-]+(?: [<[]\S+[>\]])?)/gm)].map(
     ([, one]) => one ?? '',
   );
-  const verbs = [...section('Commands').matchAll(/^ {2}([a-z-]+)/gm)].map(([, one]) => one ?? '');
+  // The program's own help lists the commands under one heading for each task. Earlier releases had a single heading.
+  const listed = path.length === 0 ? stdout.replace(section('Options'), '') : section('Commands');
+  const verbs = [...listed.matchAll(/^ {2}([a-z-]+)/gm)].map(([, one]) => one ?? '');
   const usage = /^Usage: vlog-dr (.*)$/m.exec(stdout)?.[1]?.replace(/ ?\[options\]/, '') ?? '';
   if (verbs.length === 0) return { [usage]: flags };
   const commands: Surface['commands'] = path.length === 0 ? { '': flags } : {};

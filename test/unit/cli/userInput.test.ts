@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { loadConfig } from '../../../src/cli/configFile.ts';
 import { Options } from '../../../src/cli/options.ts';
+import { COMMAND_TABLE } from '../../../src/commands.ts';
 import { parseDurability } from '../../../src/core/durability.ts';
 import { credentialsIn } from '../../../src/engines/credentials.ts';
 import { splitLines } from '../../../src/verbs/log/appendLines.ts';
@@ -93,4 +94,25 @@ test.each([
 test('refuses to name a restore point latest', async () => {
   const { code, stderr } = await runMain(['restore-point', 'create', '--name', 'latest']);
   expect([code, stderr]).toEqual([2, expect.stringContaining('--name cannot be `latest`')]);
+});
+
+test('--help lists every command under its task, and starts with guide', async () => {
+  const { stdout } = await runMain(['--help']);
+  expect(stdout.match(/^\w.*:$/gm)).toEqual(['Options:', ...COMMAND_TABLE.tasks.map(([task]) => `${task}:`)]);
+  expect(stdout.match(/(?<=^ {2})[a-z][a-z-]+/gm)).toEqual([
+    ...COMMAND_TABLE.tasks.flatMap(([, commands]) => commands),
+    'help',
+  ]);
+  expect(stdout).toContain('Diagnose:\n  guide ');
+});
+
+test.each([
+  ['status', 'assess'],
+  ['--cluster prod status --watch', 'assess'],
+  ['backup list', 'backups list'],
+  ['backup prune --keep 3', 'backups prune'],
+  ['backups create', 'backup'],
+])('answers `%s` by suggesting `%s`', async (typed, suggested) => {
+  const { code, stdout } = await runMain([...typed.split(' '), '--json']);
+  expect([code, JSON.parse(stdout).error.hint]).toEqual([2, `Did you mean \`vlog-dr ${suggested}\`?`]);
 });
