@@ -39,11 +39,9 @@ async function run(
 }
 
 async function reportFailure(error: unknown, argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
-  const [{ failureDocument, failureText, toDrError, withHelpHint }, { openTerminal }] = await Promise.all([
-    import('./cli/terminal/failure.ts'),
-    import('./cli/terminal/terminal.ts'),
-  ]);
-  const failure = withHelpHint(commandIn(argv), toDrError(error));
+  const [{ failureDocument, failureText, toDrError, withCaseHint, withHelpHint }, { openTerminal }] =
+    await Promise.all([import('./cli/terminal/failure.ts'), import('./cli/terminal/terminal.ts')]);
+  const failure = withHelpHint(commandIn(argv), withCaseHint(toDrError(error)));
   // Check argv directly, because the failure may be that the command line could not be parsed.
   if (argv.includes('--json')) {
     const { document } = await import('./cli/terminal/output.ts');

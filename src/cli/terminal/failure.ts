@@ -78,6 +78,20 @@ export function withHelpHint(command: string, error: DrError): DrError {
   });
 }
 
+/**
+ * Cluster ids are part of stored keys and digests, so their case cannot be normalized. An operator who compares two ids
+ * by eye would miss that difference.
+ */
+export function withCaseHint(error: DrError): DrError {
+  if (error.code !== 'E_WRONG_CLUSTER') return error;
+  const { message, context } = error;
+  const [found, configured] = [context.found ?? context.held, context.configured ?? context.asked];
+  if (typeof found !== 'string' || typeof configured !== 'string') return error;
+  if (found === configured || found.toLowerCase() !== configured.toLowerCase()) return error;
+  const hint = `The two ids differ only in upper and lower case. Set \`cluster.id\` to ${found}.`;
+  return new DrError(error.code, { message, hint, context, cause: error });
+}
+
 function fromPort(error: PortError): DrError {
   const code = codeOf(error);
   return new DrError(code, {

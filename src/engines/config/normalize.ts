@@ -127,8 +127,9 @@ function resolveEnsemble(
   return { zookeeper: { ...zookeeper, id: serverId(zookeeper.id ?? 'zk'), url, ...files } };
 }
 
+/** Removes trailing slashes, and converts the scheme to lower case, because schemes are case-insensitive. */
 function bare(url: string): string {
-  return url.replace(/\/+$/, '');
+  return url.replace(/^[a-z]+:/i, (scheme) => scheme.toLowerCase()).replace(/\/+$/, '');
 }
 
 function resolveMetaStore(
@@ -158,7 +159,7 @@ function ownMetaStore(
     problems.push({ path: 'metaStore', expected: 'either dir or endpoints', received });
   }
   const [url] = endpoints ?? [];
-  if (url !== undefined) return { kind: 'file-http', url };
+  if (url !== undefined) return { kind: 'file-http', url: bare(url) };
   return { kind: 'file', dir: context.resolveFromFile(dir ?? '.') };
 }
 
@@ -181,6 +182,7 @@ export function parseMetaStore(
   if (isZooKeeperUrl(text))
     return findZooKeeperUrlProblem(text) === undefined ? { ensemble: text } : undefined;
   if (/^(https?|unix):/.test(text)) return { url: text };
+  if (/^https?:\/\//i.test(text)) return { url: bare(text) };
   if (text.startsWith('etcd+')) return parseEtcdAddress(text);
   // Reject a bare HOST:PORT. Read as a directory, it would be an empty MetaStore, and a healthy cluster would seem to
   // have lost its own.
@@ -301,9 +303,10 @@ export function normalizeRestate(
   context: Context,
   problems: ConfigProblem[],
 ): RestateConfig {
-  const { cluster, driver, addresses, nodes = [], localRunDir } = input;
+  const { cluster, driver, nodes = [], localRunDir } = input;
+  const addresses = input.addresses.map(bare);
   const file = context.resolveFromFile;
-  problems.push(...addressProblems(input));
+  problems.push(...addressProblems({ ...input, addresses }));
   const { repository: partitionSnapshots } = resolveRepository(input.partitionSnapshots, undefined, context);
   const tls = pathsIn(input, ['caFile', 'certFile', 'keyFile'], file);
   return {
@@ -313,7 +316,7 @@ export function normalizeRestate(
       name: cluster.name,
       ...(cluster.fingerprint !== undefined && { fingerprint: BigInt(cluster.fingerprint) }),
     },
-    addresses: addresses.map(bare),
+    addresses,
     ...(input.dial && { dial: input.dial }),
     metaStore: resolveRestateStore(input, overrides.metaStore, context, problems),
     processControl: resolveProcessControl(input, file),

@@ -5,8 +5,10 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { loadConfig } from '../../../src/cli/configFile.ts';
 import { Options } from '../../../src/cli/options.ts';
+import { withCaseHint } from '../../../src/cli/terminal/failure.ts';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
 import { parseDurability } from '../../../src/core/durability.ts';
+import { DrError } from '../../../src/core/errors.ts';
 import { credentialsIn } from '../../../src/engines/credentials.ts';
 import { splitLines } from '../../../src/verbs/log/appendLines.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
@@ -115,4 +117,21 @@ test.each([
 ])('answers `%s` by suggesting `%s`', async (typed, suggested) => {
   const { code, stdout } = await runMain([...typed.split(' '), '--json']);
   expect([code, JSON.parse(stdout).error.hint]).toEqual([2, `Did you mean \`vlog-dr ${suggested}\`?`]);
+});
+
+test('converts the scheme of a server address to lower case, and keeps the case of the cluster id', async () => {
+  const logServers = [{ id: 's1', url: 'HTTP://127.0.0.1:1/', location: 'eu' }];
+  const metaStore = { kind: 'file', endpoints: ['Https://127.0.0.1:2'] };
+  expect(await load({ logServers, metaStore })).toMatchObject({
+    cluster: { id: ID },
+    logServers: [{ url: 'http://127.0.0.1:1' }],
+    metaStore: { url: 'https://127.0.0.1:2' },
+  });
+});
+
+test('points out that two cluster ids differ only in case', () => {
+  const hint = (found: string) =>
+    withCaseHint(new DrError('E_WRONG_CLUSTER', { message: '', context: { found, configured: ID } })).hint;
+  expect(hint(ID.toLowerCase())).toContain(`lower case. Set \`cluster.id\` to ${ID.toLowerCase()}.`);
+  expect(hint(ID.replace('6', '7'))).not.toContain('lower case');
 });
