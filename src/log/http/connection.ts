@@ -55,6 +55,7 @@ export class Connection {
   readonly #credentials: () => Credentials;
   readonly #agent: Agent;
   readonly #timeoutMs: number;
+  #hasAnswered = false;
 
   constructor(options: ConnectionOptions) {
     const { url, requestTimeoutMs, credentials = () => NONE, connections } = options;
@@ -100,14 +101,23 @@ export class Connection {
           sending = controller;
           if (late !== undefined) controller.abort(late);
         },
-        onResponseStart(_, statusCode) {
+        onResponseStart: (_, statusCode) => {
+          this.#hasAnswered = true;
           status = statusCode;
         },
         onResponseData: (_, chunk) => void chunks.push(chunk),
         onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
-        onResponseError: (_, error) => reject(error),
+        onResponseError: (_, error) => reject(this.#explainHangUp(error)),
       });
     }).finally(() => clearTimeout(timer));
+  }
+
+  /** A TLS server closes the connection without a reply when it receives plain HTTP. So does a server that crashes. */
+  #explainHangUp(error: Error): Error {
+    const isPlainHangUp = this.#origin.startsWith('http:') && errorCodes(error).includes('UND_ERR_SOCKET');
+    if (!isPlainHangUp || this.#hasAnswered) return error;
+    const message = `${error.message} (if the server uses TLS, its address must start with https://)`;
+    return new Error(message, { cause: error });
   }
 
   #requestOptions({ path, body, timeoutMs, timeoutFactor, accept, contentType = 'application/json' }: Call) {
