@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { omitUndefined } from '../core/compare.ts';
@@ -7,7 +6,8 @@ import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../engines/config/config.ts';
 import type { Context } from '../engines/config/normalize.ts';
 import { nativeOnly, parseConfig } from '../engines/config/parse.ts';
-import { isThere } from './userFiles.ts';
+import { YAML_LIMIT } from '../engines/config/problems.ts';
+import { isThere, readAtMost } from './userFiles.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 type Flags = Readonly<Record<string, unknown>>;
@@ -71,8 +71,18 @@ async function findFile(given: string | undefined, env: Environment, cwd: string
 }
 
 async function readConfig(file: string): Promise<string> {
+  const text = await readUnlessOversized(file);
+  if (text !== undefined) return text;
+  throw new DrError('E_CONFIG', {
+    message: `The configuration ${file} is longer than ${YAML_LIMIT.text}. Nothing was changed.`,
+    hint: 'Check the path after `--config`, or in VLOG_DR_CONFIG.',
+    context: { file },
+  });
+}
+
+async function readUnlessOversized(file: string): Promise<string | undefined> {
   try {
-    return await readFile(file, 'utf8');
+    return await readAtMost(file, YAML_LIMIT.bytes);
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code;
     const isMissing = code === 'ENOENT' || code === 'ENOTDIR';

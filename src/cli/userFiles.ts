@@ -1,3 +1,5 @@
+import { constants } from 'node:buffer';
+import { createReadStream } from 'node:fs';
 import { access, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DrError, PortError } from '../core/errors.ts';
@@ -11,7 +13,26 @@ import { orDiskError } from '../system/files.ts';
 /** Files and directories that a user named on the command line. */
 
 export async function readGiven(file: string): Promise<string> {
-  return await orUsageError(file, () => readFile(file, 'utf8'));
+  const text = await orUsageError(file, () => readAtMost(file, constants.MAX_STRING_LENGTH));
+  if (text !== undefined) return text;
+  throw new DrError('E_USAGE', {
+    message: `${file} is larger than ${Math.round(constants.MAX_STRING_LENGTH / 2 ** 20)} MiB. Nothing was done.`,
+    hint: 'Check the path.',
+    context: { path: file },
+  });
+}
+
+/** Returns `undefined` if the file has more bytes than the limit. A pipe or a device is read only up to the limit. */
+export async function readAtMost(file: string, limit: number): Promise<string | undefined> {
+  if ((await stat(file)).size > limit) return undefined;
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of createReadStream(file)) {
+    bytes += chunk.length;
+    if (bytes > limit) return undefined;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
 }
 
 /**

@@ -27,7 +27,7 @@ export async function loadPlaybooks(app: App, options: Options): Promise<KnownPl
   }
   for (const directory of await ownDirectories(app, options)) {
     for (const file of await yamlFiles(app, directory)) {
-      const { playbook } = await readPlaybook(app, file);
+      const playbook = await readOwnPlaybook(app, file);
       if (playbook !== undefined) known.set(playbook.id, { playbook, file, isShipped: false });
       else app.reporter.warn(`${file} was skipped. \`vlog-dr playbook lint ${file}\` shows its problems.`);
     }
@@ -52,6 +52,16 @@ export async function yamlFiles(app: App, path: string): Promise<string[]> {
 
 export async function readPlaybook(app: App, file: string): Promise<Parsed> {
   return parsePlaybook(await app.readText(file), playbookCommands(app.commandTable));
+}
+
+/** Returns `undefined` if the file is invalid, unreadable or too large. */
+async function readOwnPlaybook(app: App, file: string): Promise<Playbook | undefined> {
+  try {
+    return (await readPlaybook(app, file)).playbook;
+  } catch (error) {
+    if (error instanceof DrError) return undefined;
+    throw error;
+  }
 }
 
 export function configIfAny(app: App): Promise<AnyConfig | undefined> {

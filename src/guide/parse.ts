@@ -72,7 +72,7 @@ function shapedAs<T>(
   return shaped.success ? { value: shaped.data } : { problems: toProblems(shaped.error, document) };
 }
 
-/** Collects all strings, both keys and values. A YAML alias can form a cycle. */
+/** Collects all strings, both keys and values. */
 function textsIn(document: unknown): string[] {
   // Iterating a set also visits the values added meanwhile, and each of them only once.
   const seen = new Set([document]);

@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -134,4 +134,38 @@ test('points out that two cluster ids differ only in case', () => {
     withCaseHint(new DrError('E_WRONG_CLUSTER', { message: '', context: { found, configured: ID } })).hint;
   expect(hint(ID.toLowerCase())).toContain(`lower case. Set \`cluster.id\` to ${ID.toLowerCase()}.`);
   expect(hint(ID.replace('6', '7'))).not.toContain('lower case');
+});
+
+const UNUSABLE = [
+  ['circular', 'a: &a {not: *a}', 'It is circular'],
+  ['nested', `a: ${'['.repeat(101)}${']'.repeat(101)}`, 'more than 100 levels'],
+  ['nested beyond the stack', `a: ${'['.repeat(20_000)}${']'.repeat(20_000)}`, 'more than 100 levels'],
+  ['oversized', '#'.repeat(1_000_000), 'longer than 256 KB'],
+];
+
+test.each(UNUSABLE)('names a configuration that is %s, and the limit', async (_, text, limit) => {
+  const file = join(dir, 'vlog-dr.yaml');
+  await writeFile(file, text);
+  const { code, message } = await loadConfig({}, {}, dir).catch((error) => error);
+  expect([code, message]).toEqual(['E_CONFIG', expect.stringContaining(limit)]);
+  expect(message).toContain(file);
+  expect(message.length).toBeLessThan(file.length + 150);
+});
+
+test('stops reading an endless configuration', async () => {
+  await expect(loadConfig({ config: '/dev/zero' }, {}, dir)).rejects.toThrow('longer than 256 KB');
+});
+
+test('skips playbooks that are circular or too large to read, and lists the others', async () => {
+  const shipped = await readFile('playbooks/test-restore.yaml', 'utf8');
+  await writeFile(
+    join(dir, 'a.yaml'),
+    shipped.replace(/^appliesWhen:.*\n( .*\n)*/m, '').concat('appliesWhen: &a {not: *a}\n'),
+  );
+  await writeFile(join(dir, 'b.yaml'), '');
+  await truncate(join(dir, 'b.yaml'), 2 ** 30);
+  const { code, stdout, stderr } = await runMain(['playbook', 'list', '--playbooks', dir]);
+  expect([code, stdout]).toEqual([0, expect.stringContaining('metastore-lost')]);
+  expect(stderr.match(/was skipped/g)).toHaveLength(2);
+  expect((await runMain(['playbook', 'lint', join(dir, 'b.yaml')])).stderr).toMatch(/larger\s+than\s+512/);
 });
