@@ -11,6 +11,7 @@ import { sayingPasteable } from './cli/typed.ts';
 import { filesAt, isThere, openDataDir, readGiven, readInventory, registerKeep } from './cli/userFiles.ts';
 import { COMMAND_TABLE } from './commands.ts';
 import { omitUndefined } from './core/compare.ts';
+import { parseDuration } from './core/quantities.ts';
 import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
 import { nativeOnly } from './engines/config/parse.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
@@ -215,7 +216,8 @@ const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Reads the timeout from the flags alone, for use before a configuration exists. */
 function readRequestTimeout({ requestTimeout }: Values): number {
-  return (typeof requestTimeout === 'string' && Number(requestTimeout)) || REQUEST_TIMEOUT_MS;
+  if (typeof requestTimeout !== 'string') return REQUEST_TIMEOUT_MS;
+  return (parseDuration(requestTimeout, 1) ?? Number(requestTimeout)) || REQUEST_TIMEOUT_MS;
 }
 
 async function createContext(

@@ -1,23 +1,14 @@
 import { parseDurability } from '../core/durability.ts';
 import { DrError } from '../core/errors.ts';
 import { type LogId, logId, type ServerId, serverId } from '../core/ids.ts';
+import { MIB, parseDuration, parseSize, SECOND_MS } from '../core/quantities.ts';
 import type { Replication } from '../core/restate/values.ts';
 
-const UNITS: readonly (readonly [spelling: RegExp, ms: number])[] = [
-  [/^(s|secs?|seconds?)$/i, 1_000],
-  // A capital M often means months, so it is not accepted for minutes.
-  [/^(m|[Mm]ins?|[Mm]inutes?)$/, 60_000],
-  [/^(h|hrs?|hours?)$/i, 3_600_000],
-  [/^(d|days?)$/i, 86_400_000],
-];
-
-/** Returns `undefined` unless the text is one or more numbers with units, and their sum is positive. */
-function parseDuration(text: string): number | undefined {
-  if (!/^\s*(\d{1,6} ?[a-z]+\s*)+$/i.test(text)) return undefined;
-  let total = 0;
-  for (const [, count, unit = ''] of text.matchAll(/(\d+) ?([a-z]+)/gi))
-    total += Number(count) * (UNITS.find(([spelling]) => spelling.test(unit))?.[1] ?? Number.NaN);
-  return total > 0 ? total : undefined;
+/** How a flag reads a duration or a size. Both values are in milliseconds or bytes. */
+interface Scale {
+  /** The unit of a number that is given without one. */
+  readonly bare?: number;
+  readonly least?: number;
 }
 
 /** The options of one command line, read with their type; a wrong value is a usage error that names its flag. */
@@ -69,11 +60,20 @@ export class Options {
     });
   }
 
-  /** `90s`, `15 min`, `1h30m` or `7d`, in milliseconds. */
-  duration(name: string): number | undefined {
-    return this.parsed(name, 'a time like 90s, 15m, 2h or 7d', (text) => {
-      return parseDuration(text);
-    });
+  /** `90s`, `15 min`, `1.5h` or `1w`, in milliseconds. By default it needs a unit, and is at least a second. */
+  duration(name: string, { bare, least = SECOND_MS }: Scale = {}): number | undefined {
+    const minimum = least > 1 ? `, of at least ${least / SECOND_MS}s` : '';
+    return this.parsed(name, `a time like 90s, 15m, 1.5h or 7d${minimum}`, (text) =>
+      atLeast(least, parseDuration(text, bare)),
+    );
+  }
+
+  /** `512KiB` or `50MB`, in bytes. */
+  size(name: string, { bare = 1, least = 0 }: Scale = {}): number | undefined {
+    const minimum = least > 0 ? `, of at least ${least / MIB}MiB` : '';
+    return this.parsed(name, `a size like 50MB or 2GiB${minimum}`, (text) =>
+      atLeast(least, parseSize(text, bare)),
+    );
   }
 
   position(name: string): bigint | undefined {
@@ -96,6 +96,10 @@ export class Options {
     if (value === undefined) throw usageError(`${toFlag(name)} takes ${takes}, not ${JSON.stringify(text)}.`);
     return value;
   }
+}
+
+function atLeast(least: number, value: number | undefined): number | undefined {
+  return value !== undefined && value >= least ? value : undefined;
 }
 
 /** Validates a log name from the command line, so that no request is sent for an invalid name. */

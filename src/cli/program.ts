@@ -20,6 +20,8 @@ export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[]
   ['--verbose', 'show more detail, including the causes and stacks of errors'],
 ];
 
+const QUANTITIES = 'Durations and sizes accept units: 90s, 1.5h, 30d, 1w; 512KiB, 50MB.';
+
 export interface Invocation<A> {
   readonly spec: CommandSpec<A>;
   readonly args: readonly string[];
@@ -88,7 +90,7 @@ function buildProgram<A>(
     .configureHelp({ showGlobalOptions: true })
     .exitOverride()
     .configureOutput(output)
-    .addHelpText('after', `\nExit codes: ${exitCodesText()}`);
+    .addHelpText('after', `\n${QUANTITIES}\n\nExit codes: ${exitCodesText()}`);
   for (const [flags, text] of GLOBAL_OPTIONS) program.option(flags, text);
   const groups = new Map<string, Command>();
   const order = table.tasks.flatMap(([, commands]) => commands);

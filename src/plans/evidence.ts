@@ -2,6 +2,7 @@ import type { Files, Stores } from '../cli/app.ts';
 import { type Options, usageError } from '../cli/options.ts';
 import { decodeAnyRegister } from '../core/codec/chain.ts';
 import type { ChainEvidence, EvidenceOptions, RejectedEvidence } from '../core/evidence.ts';
+import { SECOND_MS } from '../core/quantities.ts';
 import { findSnapshot } from '../engines/backups.ts';
 import type { Connection } from '../engines/connection.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
@@ -33,8 +34,9 @@ const CHECK_SECONDS = 10;
 
 /** How long each server may spend verifying its entries for a plan. */
 export function parseCheckTime(options: Options): Pick<ExtraEvidence, 'checkMs'> {
-  const seconds = options.count('checkEntries') ?? CHECK_SECONDS;
-  return seconds === 0 ? {} : { checkMs: seconds * 1_000 };
+  const checkMs =
+    options.duration('checkEntries', { bare: SECOND_MS, least: 0 }) ?? CHECK_SECONDS * SECOND_MS;
+  return checkMs === 0 ? {} : { checkMs };
 }
 
 /** `into` is the MetaStore that the plan is made against. */

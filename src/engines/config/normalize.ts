@@ -1,5 +1,6 @@
 import { parseDurability } from '../../core/durability.ts';
 import { clusterId, serverId } from '../../core/ids.ts';
+import { parseDuration } from '../../core/quantities.ts';
 import { findZooKeeperUrlProblem, isZooKeeperUrl } from '../../log/zookeeper/address.ts';
 import type { MemberConfig } from '../MetaStoreAdmin.ts';
 import { ADDRESS_FORMS, isDialable } from '../restate/addresses.ts';
@@ -271,8 +272,8 @@ function resolveRequestMs(
   problems: ConfigProblem[],
 ): number {
   if (override === undefined) return own ?? DEFAULTS.requestMs;
-  const requestMs = Number(override);
-  const expected = 'a whole number of milliseconds';
+  const requestMs = parseDuration(override, 1) ?? Number(override);
+  const expected = 'a whole number of milliseconds, or a time like 10s';
   if (!Number.isInteger(requestMs) || requestMs <= 0)
     problems.push({ path: 'timeouts.requestMs', expected, received: JSON.stringify(override) });
   return requestMs;

@@ -290,7 +290,7 @@ export const sandboxLoadCommand: Command<App> = async (app, _, options) => {
     logId: name,
     log: openLog(connection, name),
     ...(options.flag('forever') ? {} : { entries: options.count('entries', 1) ?? 1_000 }),
-    sizeBytes: options.count('size') ?? 100,
+    sizeBytes: options.size('size') ?? 100,
     ...(every === undefined ? {} : { reconfigureEvery: every }),
     ackedFile: paths.acked(sandbox.dir),
     loadId: app.random.ulid(),

@@ -1,6 +1,7 @@
 import type { Cli, Clusters, Command, Endpoints, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { SECOND_MS } from '../../core/quantities.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { restateDeps } from '../../engines/connection.ts';
 import { limitProbes } from '../../repository/limited.ts';
@@ -24,8 +25,8 @@ export const assessCommand: Command<Cli & Files & Clusters & Endpoints> = async 
     throw usageError('--webhook-file requires --watch.');
   if (isWatch && page !== undefined) throw usageError('--html cannot be combined with --watch.');
   const connection = await app.connectAny();
-  const intervalS = options.count('interval', 1) ?? DEFAULT_INTERVAL_S;
-  if (isWatch) return watch(app, connection, { intervalMs: intervalS * 1_000, options });
+  const intervalMs = options.duration('interval', { bare: SECOND_MS }) ?? DEFAULT_INTERVAL_S * SECOND_MS;
+  if (isWatch) return watch(app, connection, { intervalMs, options });
   const log = options.text('log');
   const assessment = await assessAny(connection);
   if (log !== undefined && !assessment.logs.some(({ logId }) => logId === log))

@@ -1,4 +1,4 @@
-import { type Options, usageError } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { momentText } from '../../cli/text.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
@@ -37,9 +37,8 @@ export async function choosePruneRetention(
   cluster: string,
   options: Options,
 ): Promise<PruneRetention> {
-  const [keep, days] = [options.count('keep', 1), options.count('olderThan')];
-  const keepMs = days === undefined ? undefined : days * DAY_MS;
-  if (!Number.isSafeInteger(keepMs ?? 0)) throw usageError(`--older-than is too large: ${days} days.`);
+  const keep = options.count('keep', 1);
+  const keepMs = options.duration('olderThan', { bare: DAY_MS, least: 0 });
   const owners = await listRetentionOwners(repository, cluster);
   const { policy, damage } = await readRetention(repository, owners);
   if (keep === undefined && keepMs === undefined)

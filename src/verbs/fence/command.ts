@@ -3,6 +3,7 @@ import { withNext } from '../../cli/text.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { NO_EVIDENCE } from '../../core/evidence.ts';
+import { SECOND_MS } from '../../core/quantities.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { finishPlan, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';
@@ -20,7 +21,7 @@ export const fenceCommand: Command<PlanApp> = async (app, _, options) => {
   if (options.flag('apply'))
     await confirmApply(app, connection.config.cluster, 'Every server that returns will be fenced.');
   return watch(app, connection, {
-    everyMs: (options.count('every', 1) ?? 5) * 1_000,
+    everyMs: options.duration('every', { bare: SECOND_MS }) ?? 5_000,
     apply: options.flag('apply'),
   });
 };

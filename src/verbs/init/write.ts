@@ -36,7 +36,7 @@ export function completeConfig(
   const edits: ConfigEdit[] = [
     [['stateDir'], path('stateDir')],
     [['chainCacheDir'], driver === 'native' ? path('chainCache') : undefined],
-    [['timeouts', 'requestMs'], options.count('requestTimeout', 1)],
+    [['timeouts', 'requestMs'], options.duration('requestTimeout', { bare: 1, least: 1 })],
     [['partitionSnapshots'], snapshots && { url: snapshots, ...(usesStore(snapshots) && store) }],
     ...Object.entries(usesStore(repository?.url) ? store : {}).map(
       ([key, value]): ConfigEdit => [['repository', key], value],

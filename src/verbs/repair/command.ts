@@ -3,6 +3,7 @@ import { type Options, replicationIn, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/clusterState.ts';
+import { MIB } from '../../core/quantities.ts';
 import { type RestateConnection, restateDeps } from '../../engines/connection.ts';
 import { observeCluster } from '../../engines/native/clusterState.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
@@ -27,7 +28,9 @@ export const repairCommand: Command<PlanApp> = async (app, _, options) => {
   const { clusterId: id, name } = connection.cluster;
   const observed = await observeCluster(connection.cluster);
   assertReachable(observed);
-  const bandwidthMiB = options.count('bandwidth', 1);
+  const bandwidth = options.size('bandwidth', { bare: MIB, least: MIB });
+  // A plan holds only whole numbers. Rounding down keeps the rate within the limit.
+  const bandwidthMiB = bandwidth === undefined ? undefined : Math.floor(bandwidth / MIB);
   const plan = planRepair({
     cluster: { id, name },
     observed,

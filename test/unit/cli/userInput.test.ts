@@ -9,6 +9,8 @@ import { withCaseHint } from '../../../src/cli/terminal/failure.ts';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
 import { parseDurability } from '../../../src/core/durability.ts';
 import { DrError } from '../../../src/core/errors.ts';
+import { DAY_MS, MIB } from '../../../src/core/quantities.ts';
+import { ENVIRONMENT } from '../../../src/engines/config/config.ts';
 import { credentialsIn } from '../../../src/engines/credentials.ts';
 import { splitLines } from '../../../src/verbs/log/appendLines.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
@@ -54,12 +56,50 @@ test.each([
   ['15 min', 900_000],
   ['1h30m', 5_400_000],
   ['2 Days', 172_800_000],
+  ['1.5h', 5_400_000],
+  ['1w', 604_800_000],
 ])('reads the duration %s', (every, ms) => {
   expect(new Options({ every }).duration('every')).toBe(ms);
 });
 
-test.each(['0s', '5', '1M', '10ms', '1.5h'])('refuses the duration %s', (every) => {
-  expect(() => new Options({ every }).duration('every')).toThrow('--every');
+test.each(['0s', '5', '1M', '10ms', '1,5h', '1h30', '-1h', '1.h', '99999999999w'])(
+  'refuses the duration %s',
+  (every) => {
+    expect(() => new Options({ every }).duration('every')).toThrow('--every');
+  },
+);
+
+test.each([
+  ['30', 30 * DAY_MS],
+  ['30d', 30 * DAY_MS],
+  ['12h', DAY_MS / 2],
+  ['0', 0],
+])('reads %s for a flag that counts days', (olderThan, ms) => {
+  expect(new Options({ olderThan }).duration('olderThan', { bare: DAY_MS, least: 0 })).toBe(ms);
+});
+
+test.each([
+  ['50', 50 * MIB],
+  ['50MB', 50_000_000],
+  ['50 MiB', 50 * MIB],
+  ['1.5G', 1_536 * MIB],
+  ['0', 0],
+  ['0.1B', 1],
+])('reads %s for a flag that counts MiB', (verifyBudget, bytes) => {
+  expect(new Options({ verifyBudget }).size('verifyBudget', { bare: MIB })).toBe(bytes);
+});
+
+test.each(['500kB', '50Mbit', '5h', 'MB', '1e3'])('refuses the bandwidth %s', (bandwidth) => {
+  expect(() => new Options({ bandwidth }).size('bandwidth', { bare: MIB, least: MIB })).toThrow(
+    '--bandwidth',
+  );
+});
+
+test.each([
+  ['2500', 2_500],
+  ['2.5s', 2_500],
+])('reads the request timeout %s', async (timeout, ms) => {
+  expect((await load({}, { [ENVIRONMENT.requestTimeout[0]]: timeout })).timeouts.requestMs).toBe(ms);
 });
 
 test('accepts a token file that starts with Bearer', async () => {

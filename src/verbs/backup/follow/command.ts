@@ -3,6 +3,7 @@ import { type Options, usageError } from '../../../cli/options.ts';
 import { omitUndefined, sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf } from '../../../core/errors.ts';
+import { SECOND_MS } from '../../../core/quantities.ts';
 import { backupDeps, setBackupDeps } from '../../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../../engines/connection.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
@@ -249,11 +250,12 @@ function createKeeper(
 }
 
 function parseOptions(options: Options): FollowDeps['options'] {
-  const [check, assess] = [options.count('checkEvery', 1), options.count('assessEvery')];
+  const checkMs = options.duration('checkEvery', { bare: SECOND_MS });
+  const assessMs = options.duration('assessEvery', { bare: SECOND_MS, least: 0 });
   return {
     ...FOLLOW_DEFAULTS,
-    ...(check === undefined ? {} : { checkMs: check * 1_000 }),
-    ...(assess === undefined ? {} : { assessMs: assess * 1_000 }),
+    ...(checkMs === undefined ? {} : { checkMs }),
+    ...(assessMs === undefined ? {} : { assessMs }),
     verifyAfterUpload: options.flag('verifyAfterUpload'),
   };
 }

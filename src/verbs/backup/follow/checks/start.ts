@@ -48,7 +48,7 @@ export async function parseCheckOptions(connection: AnyConnection, options: Opti
     await (await import('../../../../engines/restate/local.ts')).serverProgram();
   return {
     everyMs: options.duration('verifyEvery'),
-    bytesPerHour: (options.count('verifyBudget') ?? BUDGET_MIB) * MIB,
+    bytesPerHour: options.size('verifyBudget', { bare: MIB }) ?? BUDGET_MIB * MIB,
     testEveryMs,
     checkCommand,
     makesPoints,
