@@ -28,6 +28,7 @@ import { missingFlags } from './consent.ts';
 import { openEvidence } from './evidence.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, isRestatePlan, type Plan, type RestateKind } from './plan.ts';
+import { recapConsents } from './recap.ts';
 import { explainFailure } from './runs/effect.ts';
 import type { Journal, RunHead, RunOutcome, StepReport } from './runs/journal.ts';
 import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
@@ -84,6 +85,8 @@ export interface Applied {
 export interface PlanKind<P extends Plan> {
   readonly steps: StepLister<P>;
   text(plan: P, out: Output): string;
+  /** The verdict and the loss, which are repeated directly above the confirmation prompt. */
+  recap?(plan: P): readonly string[];
   /**
    * The advice to print after a plan was shown but not applied. It is needed only if the plan's decision does not
    * determine the advice.
@@ -169,6 +172,8 @@ export async function applyPlan<P extends Plan>(
     return (kind.exitCode ?? exitByDecision)(plan);
   }
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
+  const recap = [...(kind.recap?.(plan) ?? []), ...recapConsents(plan)];
+  if (recap.length > 0 && !app.flags.yes) app.reporter.note(['', ...recap].join('\n'));
   const sentence =
     plan.actions.length === 1 ? 'The step above will run.' : 'The steps above will run in order.';
   const consent = await confirmApply(app, connection.config.cluster, sentence);

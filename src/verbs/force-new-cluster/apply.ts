@@ -11,6 +11,7 @@ import type { ExtraEvidence } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/MetaStore.ts';
 import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
+import { recapRebuild } from '../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
 import { endingText, names, titleOf } from '../../plans/text.ts';
 import { fatalText } from '../place/text.ts';
@@ -145,6 +146,7 @@ interface ForceNewClusterApply extends EtcdContext<MetaStore> {
 }
 
 export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
+  recap: ({ rebuild }) => recapRebuild(rebuild.logs),
   steps: forceNewClusterSteps,
   text: forceNewClusterText,
   exitCode: chooseExit,

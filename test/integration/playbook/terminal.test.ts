@@ -45,7 +45,9 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     await terminal.press('?');
     expect(await terminal.shows(/without\s+a\s+backup/)).toContain('Begin?');
     await terminal.press('Enter');
-    await terminal.shows(/to apply:/);
+    expect(await terminal.shows(/to apply:/)).toMatch(
+      /Verdict: PROVEN\.\s+Loss: none\.\s.{0,10}The steps above/s,
+    );
     await terminal.type('sandbx');
     await terminal.shows(/That is not "sandbox"\. Nothing was changed\./);
     await terminal.type('?');

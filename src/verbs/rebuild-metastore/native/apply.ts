@@ -11,6 +11,7 @@ import { askAll, describeReplies } from '../../../log/askAll.ts';
 import type { MetaStore } from '../../../log/MetaStore.ts';
 import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { recapRebuild } from '../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { anyOfText } from '../../../plans/text.ts';
 import { limitRequests } from '../../../repository/limited.ts';
@@ -30,6 +31,7 @@ import {
 import { nextAfterRebuild, nextForRebuild, rebuildText, restoredText } from './text.ts';
 
 export const rebuildKind: PlanKind<RebuildPlan> = {
+  recap: ({ logs }) => recapRebuild(logs),
   steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
   next: nextForRebuild,

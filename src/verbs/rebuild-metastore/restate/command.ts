@@ -17,6 +17,7 @@ import {
 } from '../../../plans/flow.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
+import { recapLoss } from '../../../plans/recap.ts';
 import { runProcedure } from '../../../plans/steps.ts';
 import {
   anyOfText,
@@ -96,6 +97,13 @@ function refuseOthers(options: Options): void {
 }
 
 export const registersKind: PlanKind<RegistersPlan> = {
+  recap: (plan) => [
+    `Verdict: ${verdictText(plan)}.`,
+    // On Restate, the records in `possiblyLost` are kept.
+    recapLoss(
+      plan.logs.map(({ logId, loss }) => ({ logId, verdict: plan.verdict, loss: { lost: loss.lost } })),
+    ),
+  ],
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   // The operator should learn about an unusable etcd survivor before confirming.

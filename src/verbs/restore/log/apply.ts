@@ -24,6 +24,7 @@ import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { shortRanges } from '../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, intervals, listOf, titleOf } from '../../../plans/text.ts';
 import type { LogArchive } from '../../../repository/data/LogArchive.ts';
@@ -280,6 +281,15 @@ async function assertReadable(ctx: LogContext, span: Span): Promise<void> {
 }
 
 export const restoreKind: PlanKind<RestorePlan> = {
+  recap: ({ verdict, segments }) => {
+    const left = segments.flatMap((segment) => segment.left);
+    const last = segments.find(({ place }) => place === 'last');
+    return listOf(
+      `Verdict: ${VERDICTS[verdict]}`,
+      left.length > 0 && `Loss: positions ${shortRanges(left)} are not restored.`,
+      last !== undefined && `Loss: entries from position ${last.end} on may be missing.`,
+    );
+  },
   steps: restoreSteps,
   text: restoreText,
   exitCode: ({ decision, verdict }) =>

@@ -20,6 +20,7 @@ import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { type Copy, stopIfFenced } from '../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { recapRollback } from '../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, runSteps, type Step } from '../../../plans/steps.ts';
 import { endingText, listOf, pointTitle, titleOf, truncateLines } from '../../../plans/text.ts';
 import { LogArchive } from '../../../repository/data/LogArchive.ts';
@@ -240,6 +241,7 @@ function notEverywhere(logId: LogId, why: string): DrError {
 }
 
 export const restorePointKind: PlanKind<RestorePointPlan> = {
+  recap: ({ point }) => [recapRollback(point.at)],
   steps: restoreSteps,
   text: restorePointText,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),

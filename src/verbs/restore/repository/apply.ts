@@ -19,6 +19,7 @@ import { findTail, TAIL_MS } from '../../../engines/restate/tails.ts';
 import { nextByDecision, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { recapRollback } from '../../../plans/recap.ts';
 import { handOverRuns } from '../../../plans/runs/directory.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
 import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../../plans/steps.ts';
@@ -274,6 +275,7 @@ async function takeSnapshots({ deps, clock, old }: Restoring): Promise<void> {
 export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
 export const restoreClusterKind: PlanKind<RestoreClusterPlan> = {
+  recap: ({ verdict, at }) => [`Verdict: ${verdict.toUpperCase()}.`, recapRollback(at)],
   steps: restoreSteps,
   text: restoreClusterText,
   next: (plan, typed) => {

@@ -22,6 +22,7 @@ import { restatePoint } from '../../../engines/restorePoints.ts';
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { recapRollback } from '../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
 import { endingText, listOf, notJoined, pointTitle, titleOf } from '../../../plans/text.ts';
 import type { Repository } from '../../../repository/Repository.ts';
@@ -254,6 +255,7 @@ async function backUp({ deps, reporter }: RestoreInput): Promise<boolean> {
 }
 
 export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
+  recap: ({ point }) => [recapRollback(point.at)],
   steps: restoreSteps,
   text: restoreRegistersText,
   refuseUnlessApplicable: (plan) =>
