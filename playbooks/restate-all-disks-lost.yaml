@@ -78,8 +78,8 @@ steps:
     phase: recovery
     title: Choose a moment
     why: The restore takes the latest cut up to that moment that is proven to be consistent. Its plan names the exact time.
-    question: Which moment (latest, a restore point, or a time such as 2026-03-01T14:05:00Z)?
-    of: text
+    question: Which moment (latest, a restore point, 2026-03-01T14:05:00Z, or 10 minutes ago)?
+    of: moment
   - do: run
     id: restore
     phase: recovery

@@ -56,6 +56,14 @@ export function sameCommand(typed: Typed | undefined, ...args: readonly string[]
   return typed && nextCommand(typed.command.verb, ...typed.command.args, ...args);
 }
 
+/** Returns the typed command line with another value for one flag. */
+export function replaceValue(typed: Typed, flag: string, value: string): Typed {
+  const args = typed.command.args.map((word, index, all) =>
+    all[index - 1] === flag ? value : word.startsWith(`${flag}=`) ? `${flag}=${value}` : word,
+  );
+  return { ...typed, command: nextCommand(typed.command.verb, ...args) };
+}
+
 /**
  * Matches the commands in a sentence. They have to be plain text, because messages are stored in plans and journals,
  * and because users write playbooks. A command is marked by backticks, or by a `$` prompt on a line of its own. The

@@ -18,18 +18,19 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly item?: string;
   /** Set if messages must not reveal the expected word. They show this description instead. */
   readonly secret?: string;
+  /** Set if the answer may be a relative time. It is recorded as an absolute one, so that a resumed run keeps it. */
+  readonly isMoment?: boolean;
 }
 
 /** Asks a question and records the answer. Throws `Navigation` if the operator goes back or stops. */
 export async function ask(context: Context, question: Question): Promise<AnswerValue> {
   const { step, item, question: asked } = question;
-  const { value } = await context.record<Answer>(`answer ${answerKey(question)}`, async () => ({
-    type: 'answer',
-    step,
-    ...(item && { item }),
-    question: asked,
-    ...(await answerTo(context, question)),
-  }));
+  const { value } = await context.record<Answer>(`answer ${answerKey(question)}`, async () => {
+    const { value: given, by } = await answerTo(context, question);
+    const isMoment = question.isMoment === true && typeof given === 'string';
+    const value = isMoment ? await context.runner.toAbsoluteTime(given) : given;
+    return { type: 'answer', step, ...(item && { item }), question: asked, value, by };
+  });
   return value;
 }
 
@@ -166,6 +167,7 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
     message: step.question,
     ...(named !== undefined && { choices: named }),
     explanation: step.why,
+    ...(step.of === 'moment' && { isMoment: true }),
   });
 }
 
@@ -175,7 +177,7 @@ function takesSeveral({ of }: AskStep): boolean {
 
 /** Returns the choices for a question, or `undefined` if it takes free text. */
 function offered({ of, from }: AskStep, { findings, logs, logServers }: Assessment): string[] | undefined {
-  if (of === 'path' || of === 'text') return undefined;
+  if (of === 'path' || of === 'text' || of === 'moment') return undefined;
   if (of === 'sides') return findings.flatMap((finding) => finding.sides ?? []);
   const about = findings.filter((finding) => from?.finding?.includes(finding.code) === true);
   if (of === 'log') {

@@ -3,6 +3,8 @@ import { type Invocation, parseCommandLine, runInvocation } from '../cli/program
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
+import { parseMoment } from '../core/moment.ts';
+import { toAbsoluteTime } from '../engines/restate/relativeTime.ts';
 import type { Prompter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { assessAny } from '../verbs/assess/command.ts';
@@ -112,6 +114,8 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
         seen = { at: now, assessment: observe(app, invocationOf(['assess'])) };
       return seen.assessment;
     },
+    toAbsoluteTime: (text) =>
+      resolveTime({ ...app, reporter: pages.reporter }, invocationOf(['assess']), text),
     findFile: async (name) => ({ path: app.absolute(name), exists: await app.exists(name) }),
     pause: () => anew(() => app.clock.sleep(PAUSE_MS, app.signal)),
     plans: playbookCommands(app.commandTable).plans,
@@ -142,6 +146,19 @@ async function observe(app: App, { values }: Invocation<App>): Promise<Assessmen
   const inner = await app.within(values, {});
   try {
     return await assessAny(await inner.app.connectAny());
+  } finally {
+    await inner.cleanUp();
+  }
+}
+
+async function resolveTime(app: App, { values }: Invocation<App>, text: string): Promise<string> {
+  if (parseMoment(text) === undefined) return text;
+  const inner = await app.within(values, {});
+  try {
+    const connection = await inner.app.connectAny();
+    return connection.engine === 'restate'
+      ? await toAbsoluteTime({ ...connection, reporter: app.reporter }, text)
+      : text;
   } finally {
     await inner.cleanUp();
   }

@@ -91,6 +91,8 @@ export interface Runner {
   read(next: string): Promise<void>;
   /** Returns a current assessment of the cluster. */
   observe(): Promise<Assessment>;
+  /** Replaces a relative time with an absolute one, and returns any other text unchanged. */
+  toAbsoluteTime(text: string): Promise<string>;
   findFile(name: string): Promise<FoundFile>;
   /** Waits briefly before the next assessment. Throws if interrupted. */
   pause(): Promise<void>;

@@ -175,7 +175,7 @@ const askStepSchema = z.strictObject({
   ...stepHead,
   question: line,
   /** `servers` and `sides` take several values. `sides` offers the sides of every forked log. */
-  of: z.enum(['log', 'server', 'servers', 'sides', 'path', 'text']),
+  of: z.enum(['log', 'server', 'servers', 'sides', 'path', 'text', 'moment']),
   /** Limits the choices to those that a finding concerns, or that are in a given state. By default, all are offered. */
   from: z
     .strictObject({

@@ -81,6 +81,8 @@ export class ScriptedHands {
   readonly applied: string[] = [];
   readonly ran: string[] = [];
   said = '';
+  /** The current meaning of each relative time. */
+  readonly absoluteTimes = new Map<string, string>();
   /** Commands whose plans have nothing to do. */
   readonly idle: string[] = [];
   /** Fields that override the defaults in the next plans. */
@@ -108,6 +110,7 @@ export class ScriptedHands {
         this.said += `${text}\n`;
       },
       observe: async () => this.sight,
+      toAbsoluteTime: async (text) => this.absoluteTimes.get(text) ?? text,
       findFile: async (name) => ({ path: `/home/ops/${name}`, exists: false }),
       pause: async () => undefined,
       plans: (command) =>

@@ -112,6 +112,9 @@ export interface RestateCluster {
   /** The time by one node's clock, in milliseconds since 1970; `undefined` unless it has joined and has the admin role. */
   readTime(address: string): Promise<number | undefined>;
 
+  /** Like `readTime`, but rounded down to a second. Every node reports it, even one that is not provisioned. */
+  readDate(address: string): Promise<number | undefined>;
+
   /** Queries one address that `observe` does not know. The node is not used for anything else. */
   observeNode(address: string): Promise<NodeEvidence>;
 

@@ -1,4 +1,11 @@
-import { type ChannelCredentials, Client, connectivityState, credentials, status } from '@grpc/grpc-js';
+import {
+  type ChannelCredentials,
+  Client,
+  connectivityState,
+  credentials,
+  type Metadata,
+  status,
+} from '@grpc/grpc-js';
 import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError, type PortFailure } from '../../core/errors.ts';
 import type { AccessFailure } from '../../core/evidence.ts';
@@ -51,11 +58,24 @@ export class RestateClient {
     return await (call.changes ? ask() : askedAgain(ask));
   }
 
-  async #ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
+  /** The `Date` header of a node's reply, in milliseconds since 1970. */
+  async readDate(address: string): Promise<number | undefined> {
+    let date = Number.NaN;
+    await this.#ask(address, { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' }, (headers) => {
+      date = Date.parse(headers.get('date').join(','));
+    });
+    return Number.isNaN(date) ? undefined : date;
+  }
+
+  async #ask<Reply extends object>(
+    address: string,
+    call: Call,
+    onHeaders?: (headers: Metadata) => void,
+  ): Promise<Reply> {
     const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
     const channel = await this.channel(address);
     return await new Promise<Reply>((resolve, reject) => {
-      channel.makeUnaryRequest(
+      const request = channel.makeUnaryRequest(
         path,
         requestSerialize,
         responseDeserialize,
@@ -67,6 +87,7 @@ export class RestateClient {
           else resolve(reply as Reply);
         },
       );
+      if (onHeaders !== undefined) request.on('metadata', onHeaders);
     });
   }
 

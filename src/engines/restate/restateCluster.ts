@@ -149,6 +149,10 @@ export class GrpcRestateCluster implements RestateCluster {
     return readNodeTime(this.#client, normalAddress(address));
   }
 
+  readDate(address: string): Promise<number | undefined> {
+    return this.#client.readDate(normalAddress(address));
+  }
+
   observeNode(address: string): Promise<NodeEvidence> {
     return observeNode(this.#client, normalAddress(address));
   }

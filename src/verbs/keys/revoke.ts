@@ -13,6 +13,7 @@ import { sameCommand } from '../../cli/typed.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError } from '../../core/errors.ts';
+import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import {
   digestInKey,
   type Held,
@@ -51,7 +52,8 @@ export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
 ) => {
   const signers = await openSigners(app);
   assertRevocable(signers, revoked);
-  const { objects, unused } = await listRetained(signers, revoked, storedBefore(options));
+  const before = storedBefore(app, options);
+  const { objects, unused } = await listRetained(signers, revoked, before);
   const kept = Object.keys(objects).length;
   const applied = options.flag('confirm') && kept > 0;
   if (applied) {
@@ -91,11 +93,14 @@ function assertRevocable({ keys }: Signers, revoked: string): void {
     );
 }
 
-function storedBefore(options: Options): number | undefined {
-  const text = options.text('storedBefore');
-  const time = text === undefined ? undefined : Date.parse(text);
-  if (time === undefined || !Number.isNaN(time)) return time;
-  throw usageError(`--stored-before takes a time like 2026-03-01T12:00:00Z, not ${JSON.stringify(text)}.`);
+function storedBefore({ clock, reporter }: Cli, options: Options): number | undefined {
+  return options.parsed('storedBefore', MOMENT_FORMS, (text) => {
+    // This flag also accepts every date that JavaScript can parse.
+    const moment = parseMoment(text) ?? { at: Date.parse(text) };
+    const at = resolveMoment(moment, clock.now());
+    if ('agoMs' in moment) reporter.note(`By the clock of this machine, "${text}" is ${momentText(at)}.`);
+    return Number.isNaN(at) ? undefined : at;
+  });
 }
 
 interface Staying {

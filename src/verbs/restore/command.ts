@@ -1,9 +1,11 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, parseLogId, usageError } from '../../cli/options.ts';
+import { replaceValue } from '../../cli/typed.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
 import { dataDeps } from '../../engines/backups.ts';
 import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { toAbsoluteTime } from '../../engines/restate/relativeTime.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { restoreKind } from './log/apply.ts';
@@ -25,8 +27,17 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
   const connection = await app.connectAny({ create: point !== undefined && !options.flag('asCopy') });
   if (connection.engine === 'restate') {
-    if (point !== undefined)
-      return await restoreRestateToPoint(app, seeingUnlisted(connection), point, options);
+    if (point !== undefined) {
+      const wanted = await toAbsoluteTime(connection, point);
+      // The suggested `--apply` command must restore the moment that this plan shows.
+      const typed = app.typed && replaceValue(app.typed, '--to', wanted);
+      return await restoreRestateToPoint(
+        { ...app, ...(typed && { typed }) },
+        seeingUnlisted(connection),
+        wanted,
+        options,
+      );
+    }
     throw usageError(
       'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. `vlog-dr restore-point list` shows the points.',
     );

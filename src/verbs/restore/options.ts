@@ -15,7 +15,10 @@ export const restore: readonly CommandSpec<App>[] = [
       'vlog-dr restore --config staging.yaml --to latest --as-copy --map-deployment http://orders:9080=http://orders.staging:9080',
     ],
     options: [
-      ['--to <POINT>', 'the restore point: a name, an id or `latest`; for Restate also a time'],
+      [
+        '--to <POINT>',
+        'the restore point: a name, an id or `latest`; for Restate also a time, such as "10 minutes ago"',
+      ],
       ['--nearest-proven', 'Restate: restore the latest cut up to that time that is proven consistent'],
       [
         '--accept-unproven <WHAT>',

@@ -148,6 +148,17 @@ describeWith('faketime', 'with wrong clocks on the machines that run vlog-dr', (
       'the empty node',
       async () => (await run('restore', '--to', String(moment))).nodes?.length > 0,
     );
+    // The empty node tells the time. By the clock of the command, this moment would be an hour before the first base.
+    const seconds = Math.floor((Date.now() - moment) / 1_000);
+    const earliest = Date.now() - (seconds + 1) * 1_000;
+    const relative = ['restore', '--to', `${seconds}s ago`, '--config', file];
+    const { stdout, stderr } = await runCli(relative, { env: wrongClock('-1h') });
+    const [, absolute = ''] = /ago"\s+is\s+(\S+Z)/.exec(stderr) ?? [];
+    expect(Date.parse(absolute)).toBeGreaterThanOrEqual(earliest - 1_000);
+    expect(Date.parse(absolute)).toBeLessThanOrEqual(Date.now() - seconds * 1_000);
+    expect(stdout).not.toContain(' ago');
+    expect(stdout + stderr).toMatch(/vlog-dr restore --to \d{4}-/);
+
     const restored = await run('restore', '--to', String(moment), '--apply', '--yes');
     expect(restored).toMatchObject({ at: moment, verdict: 'proven', services: { rules: ['acme/*'] } });
     const listed: { id: string; serves: string[] }[] = restored.services.deployments;

@@ -2,6 +2,7 @@ import { usageError } from '../../../cli/options.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
+import { MOMENT_FORMS, parseMoment } from '../../../core/moment.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { setBackupDeps } from '../../../engines/backups.ts';
 import type { RestateConnection } from '../../../engines/connection.ts';
@@ -29,19 +30,15 @@ import type { Selection } from './plan.ts';
 
 /** Turns the value of `--to` into a checked cut. */
 
-const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?) ?(Z|UTC|[+-]\d\d:?\d\d)$/i;
-
-/** Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. */
+/**
+ * Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. A relative time
+ * must have been made absolute before.
+ */
 export function parseTime(text: string): number | undefined {
-  if (/^[1-9]\d{12}$/.test(text)) return Number(text);
-  if (!/^\d{4}-|^\d\d?:/.test(text)) return undefined;
-  const [, date = '', time, zone = ''] = TIME.exec(text) ?? [];
-  const at = Date.parse(`${date}T${time}${zone.toUpperCase().replace('UTC', 'Z')}`);
-  // JavaScript would turn 30 February into a day in March.
-  if (!Number.isNaN(at) && new Date(date).toISOString().startsWith(date)) return at;
-  throw usageError(
-    `--to takes a time with its date and zone, such as 2026-03-01T14:05:00Z, not ${JSON.stringify(text)}.`,
-  );
+  const moment = parseMoment(text);
+  if (moment !== undefined && 'at' in moment) return moment.at;
+  if (!/^\d{4}-|^\d\d?:|\s/.test(text)) return undefined;
+  throw usageError(`--to takes ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
 }
 
 /** Formats a moment so that `--to` accepts it and restores exactly that moment. */
