@@ -42,7 +42,8 @@ const GROUPS: Readonly<Record<string, string>> = {
 const TASKS: CommandTable['tasks'] = [
   ['Diagnose', ['guide', 'assess', 'doctor', 'verify']],
   ['Resume appends', ['reconfigure', 'seal', 'admit', 'retire', 'fence']],
-  ['Recover lost data', ['rebuild-metastore', 'force-new-cluster', 'repair', 'restore', 'empty-nodes']],
+  ['Recover the MetaStore', ['rebuild-metastore', 'force-new-cluster']],
+  ['Recover lost data', ['repair', 'restore', 'empty-nodes']],
   ['Prepare', ['backup', 'backups', 'restore-point', 'place', 'drill', 'sandbox']],
   ['Run and resume plans', ['playbook', 'runs', 'apply']],
   ['Set up and operate', ['init', 'keys', 'log', 'serve', 'schema', 'completion']],
