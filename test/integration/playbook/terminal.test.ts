@@ -46,7 +46,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     expect(await terminal.shows(/without\s+a\s+backup/)).toContain('Begin?');
     await terminal.press('Enter');
     expect(await terminal.shows(/to apply:/)).toMatch(
-      /Verdict: PROVEN\.\s+Loss: none\.\s.{0,10}The steps above/s,
+      /Verdict: PROVEN\.\s+Loss: none\.\s+\(\? explains.*\s+\? The steps above/,
     );
     await terminal.type('sandbx');
     await terminal.shows(/That is not "sandbox"\. Nothing was changed\./);
