@@ -1,6 +1,6 @@
 import type { Cli, Command, Endpoints, Files } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
-import { rejectUnusedFlags } from './flags.ts';
+import { reportUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initKubernetes } from './kubernetes.ts';
 import { initFromServer, initNew } from './native.ts';
@@ -14,15 +14,12 @@ export const initCommand: Command<Cli & Files & Endpoints> = async (app, _, opti
     if (isNew || driver === 'native')
       throw usageError('--kubernetes applies only to an existing Restate cluster.');
     if (isRecovery) throw usageError('--from-repository cannot be combined with --kubernetes.');
-    rejectUnusedFlags(options, 'kubernetes');
+    reportUnusedFlags(app, options, 'kubernetes');
     return await initKubernetes(app, options);
   }
   if (isNew && driver === 'restate') throw usageError('--new applies only to native clusters.');
-  if (isRecovery) {
-    rejectUnusedFlags(options, 'recover native', 'recover restate');
-    return await initFromRepository(app, options, isNew ? 'native' : driver);
-  }
+  if (isRecovery) return await initFromRepository(app, options, isNew ? 'native' : driver);
   const mode = isNew ? 'new' : (driver ?? 'native');
-  rejectUnusedFlags(options, mode);
+  reportUnusedFlags(app, options, mode);
   return await { new: initNew, native: initFromServer, restate: initRestate }[mode](app, options);
 };

@@ -33,15 +33,20 @@ const APPLIES: Readonly<Record<string, readonly [modes: readonly InitMode[], oth
   repoIdentity: [RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
 };
 
-/** Throws `E_USAGE` for a flag that has no effect in any of these modes, so that no flag is dropped silently. */
-export function rejectUnusedFlags(options: Options, ...possible: readonly InitMode[]): void {
-  const isGiven = (name: string): boolean => options.texts(name).length > 0;
-  for (const [name, [modes, otherwise]] of Object.entries(APPLIES))
-    if (isGiven(name) && !possible.some((mode) => modes.includes(mode)))
-      throw usageError(`${toFlag(name)} ${otherwise}.`);
-  const ofStore = ['repoEndpoint', 'repoRegion'].find(isGiven);
-  if (ofStore !== undefined && !['repository', 'fromRepository', 'partitionSnapshots'].some(isGiven))
-    throw usageError(`${toFlag(ofStore)} requires --repository or --from-repository.`);
+/** The modes in which earlier releases accepted a flag and ignored it. Scripts that pass it there must keep working. */
+function wasIgnored(name: string, mode: InitMode): boolean {
+  if (name === 'address') return mode === 'recover native';
+  if (name === 'clusterId') return mode !== 'new';
+  return ['etcd', 'server', 'metastore', 'tokenFile', 'repository', 'repoKey', 'repoIdentity'].includes(name);
+}
+
+/** Refuses or warns of every flag that has no effect in this mode, so that no flag is dropped silently. */
+export function reportUnusedFlags({ reporter }: Cli, options: Options, mode: InitMode): void {
+  for (const [name, [modes, otherwise]] of Object.entries(APPLIES)) {
+    if (options.texts(name).length === 0 || modes.includes(mode)) continue;
+    if (!wasIgnored(name, mode)) throw usageError(`${toFlag(name)} ${otherwise}.`);
+    reporter.warn(`${toFlag(name)} has no effect: it ${otherwise}.`);
+  }
 }
 
 /** Scripts pass some global flags to every command, so those that `init` cannot use are reported but not refused. */

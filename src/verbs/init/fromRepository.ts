@@ -11,7 +11,7 @@ import { parseConfigText } from '../../engines/config/parse.ts';
 import { type ConfigEdit, editConfig } from '../../engines/configEdits.ts';
 import { listOf } from '../../plans/text.ts';
 import type { Repository } from '../../repository/Repository.ts';
-import { rejectUnusedFlags } from './flags.ts';
+import { reportUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
 import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
 import { completeConfig, outputFile } from './write.ts';
@@ -25,7 +25,7 @@ export async function initFromRepository(
   const file = outputFile(app, options);
   const found = await findStoredCluster(app, options, driver);
   const { cluster: stored } = found;
-  rejectUnusedFlags(options, `recover ${stored.driver}`);
+  reportUnusedFlags(app, options, `recover ${stored.driver}`);
   const saved = stored.saved?.text ?? (await draftFromBackup(app, options, found));
   const edits = listOf<ConfigEdit>(
     // A restore saves the configuration before it has written the new fingerprint into it.

@@ -6,7 +6,7 @@ export const init: readonly CommandSpec<App>[] = [
     path: 'init',
     summary: 'write a configuration file',
     description:
-      "Queries one running server for the cluster's identity and members, and prompts for anything that is missing. With --new, it describes a native cluster that does not exist yet, and contacts no server. With --from-repository, it recovers the configuration of a native or Restate cluster from its backups, and the other flags replace saved settings. It never overwrites a file, and refuses a flag that would have no effect.",
+      "Queries one running server for the cluster's identity and members, and prompts for anything that is missing. With --new, it describes a native cluster that does not exist yet, and contacts no server. With --from-repository, it recovers the configuration of a native or Restate cluster from its backups, and the other flags replace saved settings. It never overwrites a file, and reports every flag that has no effect.",
     examples: [
       'vlog-dr init --address https://s1:7070 --token-file token --ca-file ca.pem',
       'vlog-dr init --driver restate --address http://n1:5122',

@@ -1,5 +1,5 @@
 import type { Cli, Files } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../../engines/config/config.ts';
 import { draftMetaStore } from '../../engines/config/draft.ts';
@@ -76,11 +76,11 @@ async function overrideKeys(
 
 function overrideNative(app: Cli & Files, options: Options, { logServers }: Config): ConfigEdit[] {
   const ofServers = (name: string, form: string, key: string): ConfigEdit[] =>
-    [...parseByServer(options, name, form)].map(([id, value]) => {
+    [...parseByServer(options, name, form)].flatMap(([id, value]) => {
       const index = logServers.findIndex((server) => server.id === id);
-      if (index < 0)
-        throw usageError(`--${name} names ${id}, but the saved configuration has no such server.`);
-      return [['logServers', index, key], value];
+      if (index >= 0) return [[['logServers', index, key], value] as const];
+      app.reporter.warn(`--${name} ${id} has no effect, because the saved configuration has no such server.`);
+      return [];
     });
   return [
     ...(options.flag('new') ? [[['cluster', 'id'], app.random.uuid()] as const] : []),

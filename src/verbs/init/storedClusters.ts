@@ -54,10 +54,18 @@ export async function findStoredCluster(
       return {
         repository,
         access,
-        cluster: choose(repository, all, { driver, id, name: options.text('name') }),
+        cluster: choose(repository, all, { driver, id, name: selectName(app, options, all) }),
       };
   }
   throw usageError(`${access.url} holds no backup of any cluster. Check the URL, including its prefix.`);
+}
+
+/** Earlier releases ignored `--name`, so a name that matches no cluster is not an error. */
+function selectName({ reporter }: Cli, options: Options, all: readonly StoredCluster[]): string | undefined {
+  const name = options.text('name');
+  if (name === undefined || all.some((cluster) => cluster.name === name)) return name;
+  reporter.warn(`--name has no effect, because the repository holds no cluster named ${name}.`);
+  return undefined;
 }
 
 async function resolveRepository(app: Files, options: Options): Promise<RepositoryConfig> {

@@ -1,5 +1,5 @@
 import type { Cli, Files } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import type { Options } from '../../cli/options.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { AnyConfig } from '../../engines/config/config.ts';
 import { parseConfigText } from '../../engines/config/parse.ts';
@@ -31,8 +31,9 @@ export function completeConfig(
   const store = omitUndefined({ endpoint: options.text('repoEndpoint'), region: options.text('repoRegion') });
   const snapshots = options.text('partitionSnapshots');
   const usesStore = (url: string | undefined): boolean => url !== undefined && !url.startsWith('file:');
-  if (Object.keys(store).length > 0 && !usesStore(repository?.url) && !usesStore(snapshots))
-    throw usageError('--repo-endpoint and --repo-region apply only to a bucket, not to a directory.');
+  if (!usesStore(repository?.url) && !usesStore(snapshots))
+    for (const key of Object.keys(store))
+      app.reporter.warn(`--repo-${key} has no effect, because the configuration names no bucket.`);
   const edits: ConfigEdit[] = [
     [['stateDir'], path('stateDir')],
     [['chainCacheDir'], driver === 'native' ? path('chainCache') : undefined],

@@ -72,7 +72,7 @@ async function runInit(values: Readonly<Record<string, unknown>>, repository?: R
     openRepository: async ({ url }: { url: string }) =>
       (url.includes('lab') && repository) || new MemoryRepository(),
     openLogServer: async () => ({ status: async () => status, inventory: () => [] }),
-    openRestate: async () => cluster,
+    openRestate: async () => ({ ...cluster, observeNode: () => cluster.observeNode('http://n1/') }),
     openKubernetes: async ({ context }: { context?: string }) => {
       const locate = async () => [{ name: 'n1', address: 'http://n1:5122' }];
       return { cluster, discovery: { context, locate } };
@@ -160,6 +160,14 @@ describe('no flag is dropped silently', () => {
       if (outcome?.text === plain.text && outcome.file === plain.file && !isReported) dropped.push(name);
     }
     expect(dropped).toEqual([]);
+  });
+
+  test('a flag that earlier releases ignored causes a warning, and the file is still written', async () => {
+    const ignored = { etcd: ['http://etcd:2379'], clusterId: '1', repoRegion: 'r1' };
+    const values = { name: 'lab', metastore: 'registers', address: SERVER.url, ...ignored };
+    const { config, warnings } = await runInit(values);
+    expect(config.cluster.name).toBe('lab');
+    expect(warnings.map((warning) => warning.split(' ')[0])).toEqual(Object.keys(ignored).map(toFlag));
   });
 
   test('--repo-endpoint and --repo-region reach the repository section, which stays last', async () => {
