@@ -20,11 +20,11 @@ export async function takeContinuedBase(
   awaitArchive: (at: number) => Promise<History | undefined>,
 ): Promise<Base> {
   return await takeBase({ ...deps, history: number }, id, async (base) => {
-    const isIntact = await new RollbackGuard(deps).keepsEnds(base.logs, async () => {
+    const confirm = async (): Promise<void> => {
       const history = await awaitArchive(base.at);
       if (history === undefined || !continuesBase(history, base)) throw explainMismatch(base, history);
-    });
-    if (!isIntact)
+    };
+    if (!(await new RollbackGuard(deps).keepsEnds(base.logs, confirm, base.at)))
       throw new DrError('E_BAD_DATA', { message: 'A log went back in time while the base was being taken.' });
   });
 }

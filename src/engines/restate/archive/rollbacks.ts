@@ -2,6 +2,7 @@ import { DrError, PortError } from '../../../core/errors.ts';
 import type { BaseLog, BaseSnapshot } from '../../../repository/restateBases/format.ts';
 import { readSnapshotTime } from '../../../repository/restateRecords/moments.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { steadyClock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { type ClusterView, ClusterWatch, type WatchDeps } from './ClusterWatch.ts';
 import { LogTailer, type TailerDeps } from './LogTailer.ts';
@@ -10,6 +11,8 @@ import { LogTailer, type TailerDeps } from './LogTailer.ts';
 const TOLERANCE_MS = 1_000;
 /** Covers the election of a leader and the extension of its log. */
 const RETRYING = { forMs: 30_000, everyMs: 500 };
+/** Nodes do not come back from a rollback sooner than this. */
+const RESTART_MS = 5_000;
 const LOGS_AT_A_TIME = 4;
 
 /** Keeps the effects of records that a log has lost out of a base. */
@@ -36,12 +39,19 @@ export class RollbackGuard {
 
   /**
    * Runs `work`, and returns whether the logs then still have their last records before `end`. The archive notices a
-   * rollback only if it loses archived records.
+   * rollback only if it loses archived records. `at` is the time by which the ends had been read.
    */
-  async keepsEnds(logs: readonly BaseLog[], work: () => Promise<void>): Promise<boolean> {
+  async keepsEnds(logs: readonly BaseLog[], work: () => Promise<void>, at = Infinity): Promise<boolean> {
     const readAll = () =>
       TaskPool.each(logs, LOGS_AT_A_TIME, ({ logId, end }) => this.#readCreationTime(logId, end - 1n));
+    const clock = steadyClock(this.#deps.clock);
+    const began = clock.now();
     const before = await readAll();
+    // If the first reading had to wait, the rollback may have come before it. Its records are then later than the base.
+    const isLater = before.some(
+      (one) => typeof one === 'bigint' && Number(one / 1_000_000n) > at + TOLERANCE_MS,
+    );
+    if (isLater && clock.now() - began > RESTART_MS) return false;
     await work();
     const after = await readAll();
     return after.every((one, index) => one === 'trimmed' || (one !== 'none' && one === before[index]));

@@ -52,7 +52,11 @@ export async function* listCandidates(
   const earlier = all.filter(({ from }) => from <= wanted);
   // A base may only seem to be later, because its writer's clock was ahead. Its records then decide.
   const unconfirmed = all.filter((one) => 'times' in one && one.times.isUnconfirmed && one.history);
-  yield* earlier.length > 0 ? earlier.toReversed() : unconfirmed.slice(0, 1);
+  // Idle partitions keep their snapshots, which also looks like a clock that was ahead. So a base comes last in its
+  // history if it is early enough only by its corrected time.
+  const isDoubted = (one: Candidate): number => Number('times' in one && one.times.at > wanted);
+  const ordered = earlier.toReversed().sort((a, b) => b.rank - a.rank || isDoubted(a) - isDoubted(b));
+  yield* earlier.length > 0 ? ordered : unconfirmed.slice(0, 1);
 }
 
 async function readCandidate(bases: Bases, histories: readonly History[], ref: BaseRef): Promise<Candidate> {
