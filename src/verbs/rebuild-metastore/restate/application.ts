@@ -63,7 +63,7 @@ export function applicationSteps(
     ],
     result: (context) => {
       if (checksInvocations(current(context).plan) && !isServing())
-        return { invocationsUnchecked: 'not every partition answers calls' };
+        return { invocationsUnchecked: 'not every partition was seen to answer calls' };
       return { ...(messages.optional && { messages: messages.optional }), ...invocations.optional };
     },
   };
