@@ -73,6 +73,8 @@ describe('seeds that once failed', () => {
     ['advice', 2000684],
     ['disks', 3002531],
     ['advice', 8004779],
+    ['mixed', 1795],
+    ['mixed', 2541],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

@@ -52,9 +52,11 @@ export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
   for (let index = newest; index > 0; index -= 1) {
     const [parent, child] = [path[index - 1], path[index]];
     if (parent === undefined || child === undefined || wasChosenByRecovery(child, path[newest])) break;
-    // A loglet that was trimmed or lost has no descriptor, so use the nearest later descriptor instead.
+    // A loglet that was trimmed or lost has no descriptor, so the nearest later descriptor stands in for it.
     described = parent.descriptor ?? described;
-    const { nextRules, snapshots } = successorTerms(parent, input.chains) ?? described;
+    const terms = successorTerms(parent, input.chains);
+    const { snapshots } = terms ?? described;
+    const nextRules = terms?.nextRules ?? (isTrimmed(parent, input) ? described.nextRules : ANY_NODESET);
     const siblings = undecided.get(parent.logletId);
     const rules = siblings === undefined ? nextRules : [...nextRules, ...siblings.rules];
     const link = {
@@ -72,6 +74,11 @@ export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
   }
   return { ...(hiddenSibling && { hiddenSibling }), reliesOnRepository };
 }
+
+/** The rules of a lost loglet are unknown, so any server could have held its successor. */
+const ANY_NODESET: readonly SuccessorRule[] = [
+  { durability: { kind: 'all' }, minNodesetSize: 1, minZones: 0 },
+];
 
 /** A shortcut for long chains. A server with one disk, which answers or was just checked, is clean for every link. */
 function mayRaiseDoubt(
@@ -161,7 +168,7 @@ function roleInLink(
   if (diskBefore === undefined || checked.includes(diskBefore)) return 'ruled out';
   if (diskBefore === answering) return isTrimmedPast(server, link, input) ? 'possible member' : 'ruled out';
   // A new disk says nothing about the disk that it replaced.
-  return input.retired.includes(diskBefore) || isRecordTrimmed(link, input) ? 'possible member' : 'replaced';
+  return input.retired.includes(diskBefore) || isTrimmed(link.child, input) ? 'possible member' : 'replaced';
 }
 
 function answeringStore(
@@ -178,11 +185,11 @@ function isTrimmedPast({ serverId }: ObservedServer, { parent }: Link, { trims }
 }
 
 /**
- * Whether a trim deleted the descriptor that recorded which disks were checked. Every disk that was replaced since
- * would then look unchecked, so the plan states an assumption instead.
+ * Whether a trim deleted the loglet's descriptor, and with it the record of its rules and of the disks that were checked.
+ * Every trimmed log would be unproven for want of that record, so the plan states an assumption instead.
  */
-function isRecordTrimmed({ child }: Link, { trims }: Witnesses): boolean {
-  return child.descriptor === undefined && trims.some(({ trimPoint }) => trimPoint > child.start);
+function isTrimmed({ descriptor, start }: LogletInfo, { trims }: Witnesses): boolean {
+  return descriptor === undefined && trims.some(({ trimPoint }) => trimPoint > start);
 }
 
 /** The stores of each server, oldest first. */

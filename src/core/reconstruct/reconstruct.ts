@@ -19,6 +19,7 @@ import { chainsOf, copiesOf, inOrder, once } from './order.ts';
 import { decideVerdict, findProblems, type LogProblem, type Verdict } from './problems.ts';
 import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
 import { dismissedIn, findTrim, listTrims, retiredStores, type TrimFinding, versionSeen } from './trim.ts';
+import { findTrimAboveTail } from './trimAboveTail.ts';
 
 /** One log, rebuilt from evidence. */
 export interface Reconstruction {
@@ -90,7 +91,12 @@ export function reconstructLog(
   const trim = findTrim(logId, { servers, chains }, { path, retired: new Set(retired) });
   const segments = judgeAll(path, end, trim, { servers, retired });
   const backedUp = backedUpOf(observed, logId);
-  const beyondEnd = findBeyondEnd({ backedUp, path, branching, end, trimPoint: trim.trimPoint, chains });
+  const inBackup = findBeyondEnd({ backedUp, path, branching, end, trimPoint: trim.trimPoint, chains });
+  const inTrim =
+    inBackup.found === undefined ? findTrimAboveTail(end, trim.confirmed, witnesses.trims) : undefined;
+  const beyondEnd = inTrim
+    ? { ...inTrim, ...inBackup, problems: [...inBackup.problems, ...inTrim.problems] }
+    : inBackup;
   const chain =
     end && buildChain({ observation, logId, path, end, trim, retired, chains, consent, beyondEnd });
   // A visible fork is reported as a fork and is never proven, so there is no need to look for a hidden one.

@@ -50,6 +50,16 @@ describe('a trim', () => {
     expect(rebuilt.loss.possiblyLost).toEqual([{ from: 10n }]);
   });
 
+  test('above the tail of an open loglet is unproven if a member reports it, and the log continues above it', () => {
+    const world = healthyWorld({ size: 4 });
+    world.trim(14n, ['s4']);
+    expect(world.rebuild().verdict).toBe('proven');
+    world.trim(14n, ['s1']);
+    const rebuilt = world.rebuild();
+    expect(kinds(rebuilt)).toEqual(['trim beyond the tail']);
+    expect(rebuilt.chain?.segments.at(-1)?.loss?.from).toBe(14n);
+  });
+
   test('raises no doubt once every server answers', () => {
     const { verdict, end } = movedAndTrimmed().rebuild();
     expect([verdict, end?.tip.logletId]).toEqual(['proven', 'C']);
@@ -125,6 +135,14 @@ describe('the log moves from A to C while s3, s4 and s5 are not checked', () => 
     world.repository = FENCEABLE;
     expect(kinds(world.rebuild())).toEqual(['fork may be hidden']);
   });
+});
+
+test('a sibling may be on any unchecked server if the rules of its predecessor are lost', () => {
+  const world = healthyWorld({ size: 7, nextRules: [rule(1)] });
+  world.silence('s7');
+  world.reconfigure('C', { on: ['s4', 's5', 's6'] });
+  world.silence('s1', 's2', 's3');
+  expect(world.rebuild().problems).toMatchObject([{ kind: 'fork may be hidden', wouldSettle: [['s7']] }]);
 });
 
 describe('the assumptions', () => {
