@@ -75,6 +75,7 @@ describe('seeds that once failed', () => {
     ['advice', 8004779],
     ['mixed', 1795],
     ['mixed', 2541],
+    ['mixed', 3238],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

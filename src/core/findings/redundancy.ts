@@ -13,6 +13,7 @@ import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import {
   copiesOffEnsemble,
   givenTail,
+  hasPositions,
   type StripeInfo,
   splitByStripe,
   toLaterCopy,
@@ -130,7 +131,8 @@ function planStripe(
   const record = findCloseRecord(state, log, { ended, register });
   const lost = givenUp(live, { from, end, info });
   // Without a close record, a new store cannot learn where the segment ends.
-  const canCopy = from < end && record !== undefined && lost !== undefined && info.descriptor !== undefined;
+  const isEmpty = !hasPositions(info, { from, to: end });
+  const canCopy = !isEmpty && record !== undefined && lost !== undefined && info.descriptor !== undefined;
   const stripe = info.stripe?.index;
   const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];
   const free = canCopy ? candidates(state, log, { info: loglet, live: holding, replace }) : [];
@@ -146,9 +148,10 @@ function planStripe(
     ...awaited.filter((member) => info.laterCopies?.includes(member)),
     ...newCopies,
   ].sort(byServer);
-  const short = isArchived(info, { from, to: end })
-    ? 0
-    : Math.max(0, wanted - retained.length - newCopies.length);
+  const short =
+    (isEmpty && info.stripe !== undefined) || isArchived(info, { from, to: end })
+      ? 0
+      : Math.max(0, wanted - retained.length - newCopies.length);
   return {
     ...ended,
     from,

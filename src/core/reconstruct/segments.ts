@@ -164,7 +164,7 @@ function judgeStripe(
     underReplicated:
       !isTrimmed &&
       !isArchived &&
-      (end === undefined || from < end) &&
+      (end === undefined || hasPositions(info, { from, to: end })) &&
       wholeCopies(copies, { from, to: end }, lost) < copiesWanted,
     copiesWanted,
     evidence: info.installed,
@@ -176,6 +176,11 @@ function judgeStripe(
     ]),
     trimmed: absent.flatMap((gap) => within(gap, below)),
   };
+}
+
+/** Whether the loglet, or this stripe of it, owns any position of the span. If not, there is nothing to copy. */
+export function hasPositions({ start, stripe }: StripeInfo, span: Span): boolean {
+  return span.from < span.to && ownPart(span, start, stripe).length > 0;
 }
 
 function isAwaited({ nodeset }: LogletInfo, silent: readonly ServerId[]): boolean {
