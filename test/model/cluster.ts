@@ -96,7 +96,7 @@ export class ModelCluster {
 
   /**
    * Takes a snapshot, whose only file lists the ids of the records that it contains. Like Restate, this keeps the previous
-   * snapshot as the newest unless the new one has a higher LSN. Returns the LSN up to which to trim.
+   * snapshot as the newest unless the new one has a higher LSN. Returns the LSN of the new one.
    */
   async snapshot(logId: number): Promise<number> {
     const { records } = this.#truth.log(logId);
@@ -107,10 +107,7 @@ export class ModelCluster {
     const files = [{ name: `/${last(records).id}.sst`, size: content.length }];
     const createdAt = new Date(this.#readTime(node(logId + 1).address)).toISOString();
     const stored = await this.destination.get(`${logId}/latest.json`);
-    const newest = stored && JSON.parse(Buffer.from(stored).toString());
-    // A snapshot of a lost line cannot be recognized once its last record is trimmed. This known limit is not drawn.
-    if (newest?.min_applied_lsn === lsn && newest.path !== path) return lsn - 1;
-    if (newest?.min_applied_lsn >= lsn) return lsn;
+    if (stored !== undefined && JSON.parse(Buffer.from(stored).toString()).min_applied_lsn >= lsn) return lsn;
     await this.destination.put(`${logId}/${path}${files[0]?.name}`, content);
     await this.destination.put(
       `${logId}/${path}/metadata.json`,

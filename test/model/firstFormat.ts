@@ -21,7 +21,12 @@ export async function rewriteInFirstFormat(repository: Repository): Promise<void
     const decoded = decodeBase((await repository.get(key)) ?? Buffer.of());
     if (!decoded.ok) throw new Error(`${key}: ${decoded.problem}`);
     const { begunAt: _begunAt, history: _history, digest: _digest, ...base } = decoded.value;
-    await repository.put(key, encodeDocument(withDigest(base)));
+    const logs = base.logs.map(({ snapshot, ...log }) => {
+      if (snapshot === undefined) return log;
+      const { isUnchecked: _isUnchecked, ...rest } = snapshot;
+      return { ...log, snapshot: rest };
+    });
+    await repository.put(key, encodeDocument(withDigest({ ...base, logs })));
   }
   for (const key of await keysWith(repository, '/batches/')) {
     const batch = await readRecordObject(repository, key);

@@ -7,6 +7,8 @@ import { encodeFlexbuffers } from '../../src/engines/restate/format/flexbuffers.
 export interface Schema {
   readonly version: number;
   readonly deployments: readonly string[];
+  /** The time that Restate states for the last deployment. Without it, the register has no usable times. */
+  readonly registeredAt?: number;
 }
 
 export type Command =
@@ -23,13 +25,13 @@ export type Command =
 
 const KEY_RANGE = { start: 0n, end: 1n };
 
-function toSchemaValue({ version, deployments }: Schema): Value {
+function toSchemaValue({ version, deployments, registeredAt = 1 }: Schema): Value {
   return {
     version: BigInt(version),
     subscriptions: [],
     deployments_v2: deployments.map((id, index) => ({
       id,
-      created_at: 1n,
+      created_at: BigInt(index === deployments.length - 1 ? registeredAt : 1),
       ty: { Http: { address: `http://${id}/` } },
       services: [{ name: 'shop', revision: BigInt(index + 1) }],
     })),

@@ -4,11 +4,13 @@ import { RULES, SCHEMA } from '../../src/core/restate/values.ts';
 import { setBackupDeps } from '../../src/engines/backups.ts';
 import { decodeValue, formatJson } from '../../src/engines/restate/format/flexbuffers.ts';
 import { readRecords } from '../../src/engines/restate/revive/source.ts';
+import type { Base } from '../../src/repository/restateBases/format.ts';
 import { RecordArchive } from '../../src/repository/restateRecords/RecordArchive.ts';
 import { openSource } from '../../src/verbs/restore/repository/load.ts';
 import type { Selection } from '../../src/verbs/restore/repository/plan.ts';
 import { selectTime } from '../../src/verbs/restore/repository/select.ts';
 import { readAll } from '../support/restateRecords.ts';
+import { assumesBaseInForce, assumesNoRollback } from './assumptions.ts';
 import { encodeRulesRegister, encodeSchemaRegister } from './formats.ts';
 import { type Line, last, listCommands, listRunning, type TrueRecord } from './truth.ts';
 import { Violation, type World } from './world.ts';
@@ -57,12 +59,25 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
       ids.push(...records.map(({ keys }) => Number(Buffer.from(keys).toString())));
     restoredIds.push(ids);
   }
-  // Lines share their beginnings, so the restore is right if it is right for any line that ran at its moment.
-  const lines = world.truth.lines.filter(
-    ({ fingerprint, logs }) =>
-      String(fingerprint) === selection.source.fingerprint &&
-      logs.every(({ records }, logId) => restoredIds[logId]?.every((id, index) => records[index]?.id === id)),
+  const own = world.truth.lines.filter(
+    ({ fingerprint }) => `${fingerprint}` === selection.source.fingerprint,
   );
+  const takenIn = world.baseLines.get(source.bases.refOf(source.base).key) ?? last(own);
+  // A snapshot of an earlier line is excused only if the base's line had trimmed its last record, and the plan says so.
+  const excused = source.base.logs.map(({ snapshot }, logId) => {
+    const ids = restoredIds[logId]?.slice(0, Number(snapshot?.lsn ?? 0n)) ?? [];
+    const isStated =
+      !matches(takenIn, logId, ids) &&
+      own.slice(0, own.indexOf(takenIn)).some((earlier) => matches(earlier, logId, ids)) &&
+      ids.length < (takenIn.logs[logId]?.first ?? 0) &&
+      assumesNoRollback(selection, logId);
+    if (isStated) world.count('excused: stale snapshot');
+    return isStated ? takenIn.logs[logId]?.records.slice(0, ids.length).map(({ id }) => id) : undefined;
+  });
+  // Everything else is checked as if an excused snapshot had the right records.
+  const checkedIds = restoredIds.map((ids, logId) => ids.map((id, index) => excused[logId]?.[index] ?? id));
+  // Lines share their beginnings, so the restore is right if it is right for any line that ran at its moment.
+  const lines = own.filter((line) => checkedIds.every((ids, logId) => matches(line, logId, ids)));
   const line = lines.findLast(({ since }) => since <= selection.at + slack(world)) ?? lines[0];
   if (line === undefined) return fail('state', 'the cluster never had these records together');
   const [schema, rules] = [old.registers.get(SCHEMA), old.registers.get(RULES)];
@@ -76,12 +91,25 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
   for (const [rule, problem] of [
     ['moment', await findWrongMoment(world, request, restored)],
     ['proof', selection.proof === undefined ? undefined : findInconsistency(restored.logs)],
-    ['deployments', findWrongDeployments(world, request, restored, schema?.bytes)],
+    ['deployments', findWrongDeployments(world, request, restored, source.base, schema?.bytes)],
     ['plan', findWrongListing(restored)],
-    ['rules', findWrongRules(world, request, restored, rules?.bytes)],
+    ['rules', findWrongRules(world, request, restored, source.base, rules?.bytes)],
   ] as const)
     if (problem !== undefined) fail(rule, problem);
   return restored;
+}
+
+/** Whether a log of this line begins with these records. */
+function matches({ logs }: Line, logId: number, ids: readonly number[]): boolean {
+  return ids.every((id, index) => logs[logId]?.records[index]?.id === id);
+}
+
+/** A version that is too late is excused only if a base of the first format has it, and the plan says so. */
+function isExcused(world: World, selection: Selection, base: Base, key: string, version: number): boolean {
+  const isStated =
+    base.begunAt === undefined && base.registers[key]?.version === version && assumesBaseInForce(selection);
+  if (isStated) world.count('excused: later registers');
+  return isStated;
 }
 
 /** How far a time by the nodes' clocks may be from the true time. */
@@ -151,13 +179,14 @@ function toText(bytes: Uint8Array | undefined): string {
 function findWrongDeployments(
   world: World,
   request: Request,
-  { line, logs, schemaVersion }: Restored,
+  { selection, line, logs, schemaVersion }: Restored,
+  base: Base,
   bytes: Uint8Array | undefined,
 ): string | undefined {
   const schema = line.schemas.find(({ version }) => version === schemaVersion);
   if (schema === undefined || toText(bytes) !== toText(encodeSchemaRegister(schema).bytes))
     return `the cluster never had this version ${schemaVersion}`;
-  if (schema.at > request.at + slack(world))
+  if (schema.at > request.at + slack(world) && !isExcused(world, selection, base, SCHEMA, schemaVersion))
     return `version ${schemaVersion} is of ${world.format(schema.at)}`;
   const applied = listCommands(logs.flat(), 'schema').find((one) => one.schema.version > schemaVersion);
   if (applied !== undefined) return `a partition had version ${applied.schema.version}, not ${schemaVersion}`;
@@ -184,7 +213,8 @@ function findWrongListing({ selection, line, schemaVersion, rulesVersion }: Rest
 function findWrongRules(
   world: World,
   request: Request,
-  { line, logs, rulesVersion }: Restored,
+  { selection, line, logs, rulesVersion }: Restored,
+  base: Base,
   bytes: Uint8Array | undefined,
 ): string | undefined {
   const applied = listCommands(logs.flat(), 'rules').find(({ version }) => version > rulesVersion);
@@ -193,7 +223,7 @@ function findWrongRules(
   const rules = line.rules.find(({ version }) => version === rulesVersion);
   if (rules === undefined || !Buffer.from(bytes).equals(encodeRulesRegister(rulesVersion).bytes))
     return `the cluster never had this version ${rulesVersion}`;
-  return rules.at > request.at + slack(world)
+  return rules.at > request.at + slack(world) && !isExcused(world, selection, base, RULES, rulesVersion)
     ? `version ${rulesVersion} is of ${world.format(rules.at)}`
     : undefined;
 }

@@ -7,7 +7,7 @@ import { Rng, ulidAt, uuidFrom } from '../simulation/sim/rng.ts';
 import { MemoryRepository } from '../support/memory/repository.ts';
 import { ModelCluster } from './cluster.ts';
 import { MachineClock, TrueTime } from './time.ts';
-import { Truth } from './truth.ts';
+import { type Line, Truth } from './truth.ts';
 
 export const HOUR_MS = 3_600_000;
 /** The length of the range that every prune must keep restorable. */
@@ -39,6 +39,8 @@ export class World {
   readonly cluster: ModelCluster;
   readonly hasSnapshots: boolean;
   readonly story: string[] = [];
+  /** The line in which each base was written, by its key. */
+  readonly baseLines = new Map<string, Line>();
   /** Whether the application works while calls are under way. */
   isBusy = false;
   /** The worst damage that an object of the repository has suffered. */
@@ -93,9 +95,11 @@ export class World {
       if (this.isBusy && rng.chance(0.001)) this.tell(`during a call: ${truth.reconfigure()}`);
     };
     const write =
-      <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
+      <Args extends [key: string, ...unknown[]], Result>(call: (...args: Args) => Promise<Result>) =>
       async (...args: Args): Promise<Result> => {
         await travel();
+        if (args[0].includes('/bases/') && !this.baseLines.has(args[0]))
+          this.baseLines.set(args[0], truth.line);
         return await call.apply(this.repository, args);
       };
     const repository = withMethods<Repository>(this.repository, {

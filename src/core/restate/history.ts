@@ -39,6 +39,11 @@ export interface Progress {
   readonly clockEpoch?: number;
   /** The last `completeUntil` without an epoch. The bases of that time are dated by the same clock. */
   readonly formerUntil?: number;
+  /**
+   * Only without an epoch: the time up to which the records showed the history to be complete when a later release
+   * began to extend it. The records that were added since then may have left some logs behind.
+   */
+  readonly recordsUntil?: number;
   /** When a follower last wrote to the history. Without a follower it is extended only now and then, so lag is expected. */
   readonly followedAt?: number;
   /** The operator has declared that no follower runs after this `followedAt`. A follower that writes later overrides that. */
@@ -108,6 +113,7 @@ export function mergeProgress(one: Progress, other: Progress): Progress {
       completeUntil: findEnd(clockEpoch),
       clockEpoch,
       formerUntil: highest(formerEnds),
+      recordsUntil: clockEpoch === undefined ? highest([one.recordsUntil, other.recordsUntil]) : undefined,
       followedAt: highest([one.followedAt, other.followedAt]),
       stoppedAfter: highest([one.stoppedAfter, other.stoppedAfter]),
     }),

@@ -13,6 +13,7 @@ import {
   listFiles,
 } from '../../repository/restateBases/format.ts';
 import { readSnapshotTime } from '../../repository/restateRecords/moments.ts';
+import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
 import { withProgress } from '../../system/progress.ts';
@@ -133,6 +134,7 @@ export async function copySnapshots(
   const known = new Map(files.map((file) => [file.identity, file]));
   const stored = await bases.storedChunks();
   const guard = new RollbackGuard(deps);
+  const archive = new RecordArchive(bases.repository, bases.fingerprint);
   const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id, logId }) => {
     const existing = reuseWithin === undefined ? undefined : await readNewest(source, id);
     const tail = existing && (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn;
@@ -141,7 +143,9 @@ export async function copySnapshots(
       if (takesNew) await retry(clock, { ...RETRYING, signal }, () => cluster.snapshotPartition(id));
       const snapshot = await retry(clock, RETRYING, () => describeNewest(source, id), wasPruned);
       const isOld = (readSnapshotTime(snapshot) ?? begunAt) < begunAt;
-      if (!isOld || !(await guard.isStale(logId, snapshot))) return snapshot;
+      const verdict = isOld ? await guard.checkSnapshot(logId, snapshot, archive) : 'valid';
+      if (verdict === 'valid') return snapshot;
+      if (verdict === 'unchecked') return { ...snapshot, isUnchecked: true as const };
       if (takesNew) throw staleSnapshotError(source.url, id, snapshot.lsn);
     }
   });
@@ -181,7 +185,7 @@ async function copySnapshot(copying: Copying, first: SourceSnapshot): Promise<Ba
   const known = new Map(copying.known);
   let snapshot = first;
   for (let tries = 1; ; tries += 1) {
-    const { id, lsn, metadata, partitionId, path } = snapshot;
+    const { id, lsn, metadata, isUnchecked, partitionId, path } = snapshot;
     try {
       const files: BaseFile[] = [];
       for (const { sharedKey, ...file } of snapshot.files) {
@@ -190,7 +194,7 @@ async function copySnapshot(copying: Copying, first: SourceSnapshot): Promise<Ba
         known.set(copied.identity, copied);
         files.push(copied);
       }
-      return { id, lsn, metadata, files };
+      return { id, lsn, metadata, ...(isUnchecked && { isUnchecked }), files };
     } catch (error) {
       if (!wasPruned(error) || tries === COPY_TRIES) throw error;
       snapshot = await describeNewest(copying.source, partitionId);

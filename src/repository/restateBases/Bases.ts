@@ -26,9 +26,11 @@ const PARALLEL_REQUESTS = 16;
  */
 export class Bases {
   readonly repository: Repository;
+  readonly fingerprint: bigint;
   readonly #prefix: string;
 
   constructor(repository: Repository, fingerprint: bigint) {
+    this.fingerprint = fingerprint;
     this.repository = repository;
     this.#prefix = `restate-bases/${fingerprint}/`;
   }

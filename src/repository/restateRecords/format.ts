@@ -31,6 +31,7 @@ const progressSchema = z.strictObject({
   completeUntil: count.exactOptional(),
   clockEpoch: count.exactOptional(),
   formerUntil: count.exactOptional(),
+  recordsUntil: count.exactOptional(),
   followedAt: count.exactOptional(),
   stoppedAfter: count.exactOptional(),
   logs: z.array(

@@ -164,7 +164,7 @@ class Loader {
       reach.set(logId, continued.at(-1)?.to ?? compacted);
     }
     let progress = saved;
-    for (const { completeUntil, clockEpoch, logs, ...following } of batches.flatMap(
+    for (const { completeUntil, clockEpoch, recordsUntil, logs, ...following } of batches.flatMap(
       (batch) => batch.progress ?? [],
     )) {
       const held = logs.filter(({ logId, next }) => next <= (reach.get(logId) ?? 0n));
@@ -172,7 +172,7 @@ class Loader {
       progress = mergeProgress(progress, {
         ...following,
         logs: held,
-        ...(isComplete && { completeUntil, ...omitUndefined({ clockEpoch }) }),
+        ...(isComplete && { completeUntil, ...omitUndefined({ clockEpoch, recordsUntil }) }),
       });
     }
     for (const { logId, next } of claimed.logs) this.#reportHole(logId, reach.get(logId) ?? next, next);

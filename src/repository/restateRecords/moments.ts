@@ -52,6 +52,19 @@ export function readSnapshotTime({ metadata }: Pick<BaseSnapshot, 'metadata'>): 
   return Number.isNaN(at) ? undefined : at;
 }
 
+/**
+ * Lists the logs whose snapshots may be from before a rollback. The first format compared no snapshot with its log, so
+ * there it lists every snapshot that is not dated within the time in which the base was taken.
+ */
+export function listUncheckedSnapshots({ id, at, begunAt, logs }: Base): number[] {
+  const isUnchecked = (snapshot: BaseSnapshot): boolean => {
+    if (begunAt !== undefined) return snapshot.isUnchecked === true;
+    const takenAt = readSnapshotTime(snapshot) ?? Infinity;
+    return takenAt > at || takenAt < Math.min(decodeTime(id), at) - TOLERANCE_MS;
+  };
+  return logs.flatMap(({ logId, snapshot }) => (snapshot && isUnchecked(snapshot) ? [logId] : []));
+}
+
 /** Returns the bases with their times, oldest first. */
 export function sortByMoment(bases: readonly Base[]): (Base & BaseTimes)[] {
   return bases.map((base) => ({ ...base, ...readBaseTimes(base) })).sort((a, b) => a.moment - b.moment);
@@ -91,13 +104,21 @@ export function mayBeTakenDuring(ref: Pick<BaseRef, 'id' | 'at'>, history: Histo
 
 /** Returns the last moment that a history can restore. `bases` must include the last one that it continues. */
 export function findHistoryEnd(history: History, bases: readonly BaseTimes[]): number {
-  const { completeUntil, clockEpoch, followedAt = 0 } = history;
+  const { completeUntil, clockEpoch } = history;
   if (completeUntil === undefined || clockEpoch !== undefined) return completeUntil ?? 0;
-  const { everyLog, anyLog } = findLastRecordTimes(history);
+  const { everyLog } = findLastRecordTimes(history);
   const last = bases.toSorted((a, b) => a.position - b.position || a.moment - b.moment).at(-1);
   if (last === undefined || last.moment === last.at) return Math.max(completeUntil, everyLog);
+  return Math.max(last.moment, findEndByRecords(history));
+}
+
+/** Returns the time up to which the records show that a history of the first format is complete. */
+export function findEndByRecords(history: History): number {
+  const { completeUntil = -1, followedAt = 0, recordsUntil } = history;
+  const { everyLog, anyLog } = findLastRecordTimes(history);
+  if (recordsUntil !== undefined) return Math.max(recordsUntil, everyLog);
   // If the follower's last round reached the tails of all logs, a log without later records was idle.
-  return Math.max(last.moment, followedAt <= completeUntil ? anyLog : everyLog);
+  return followedAt <= completeUntil ? anyLog : everyLog;
 }
 
 /** Returns the time up to which every log has archived records, and the time of the newest record of any log. */

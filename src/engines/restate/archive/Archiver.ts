@@ -9,6 +9,7 @@ import {
 import { lastReplicated } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/Repository.ts';
 import type { HistoryWriter } from '../../../repository/restateRecords/HistoryWriter.ts';
+import { findEndByRecords } from '../../../repository/restateRecords/moments.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import { encodeRun, type Run } from '../../../repository/restateRecords/runs.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -131,7 +132,7 @@ export class Archiver {
     if (runs.length > 0 || (completeUntil !== undefined && !isIdle)) {
       const { history } = session.writer;
       storedBytes = await session.writer.append(runs, {
-        ...(completeUntil !== undefined && { completeUntil, ...chooseEpoch(history, at) }),
+        ...(completeUntil === undefined ? keepEnd(history) : { completeUntil, ...chooseEpoch(history, at) }),
         // This must ascend even if an earlier follower's clock was ahead, or the history would not count as followed.
         ...(this.#isFollower && { followedAt: Math.max(at, (history.followedAt ?? 0) + 1) }),
         logs: reads.map(({ extent }) => extent),
@@ -291,6 +292,12 @@ function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boo
   const segments = view.logs.get(before.logId) ?? [];
   const skipsTo = isBacklog ? (lastReplicated(segments)?.base ?? 0n) : 0n;
   return emptyExtent(before.logId, segments, largest(step.resumesAt, skipsTo));
+}
+
+/** The end of a history of the first format is derived from its last round, so an incomplete round must store it. */
+function keepEnd(history: History): Pick<History, 'recordsUntil'> {
+  const isFirstFormat = history.clockEpoch === undefined && history.completeUntil !== undefined;
+  return isFirstFormat ? { recordsUntil: Math.max(0, findEndByRecords(history)) } : {};
 }
 
 /** Begins a new epoch if the nodes' clocks were set back, so that the history does not claim to reach the future. */

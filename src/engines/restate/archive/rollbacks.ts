@@ -1,6 +1,9 @@
-import { DrError, PortError } from '../../../core/errors.ts';
+import { DrError, ignorePortError, PortError } from '../../../core/errors.ts';
+import { findExtent } from '../../../core/restate/history.ts';
 import type { BaseLog, BaseSnapshot } from '../../../repository/restateBases/format.ts';
+import type { HistoryReader } from '../../../repository/restateRecords/HistoryReader.ts';
 import { readSnapshotTime } from '../../../repository/restateRecords/moments.ts';
+import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
@@ -20,6 +23,7 @@ export class RollbackGuard {
   readonly #deps: WatchDeps & TailerDeps;
   readonly #watch: ClusterWatch;
   #view: Promise<ClusterView> | undefined;
+  #history: Promise<HistoryReader | undefined> | undefined;
 
   constructor(deps: WatchDeps & TailerDeps) {
     this.#deps = deps;
@@ -30,11 +34,21 @@ export class RollbackGuard {
    * Checks a snapshot that was not just taken. After a volume has gone back in time, the newest snapshot in Restate's
    * destination may contain lost records, and Restate keeps it as the newest until the log has passed its LSN. Such a
    * snapshot is older than the record that now has its last LSN, or there is no such record.
+   *
+   * If that record was trimmed, the archive's copy can still show that the snapshot is stale. It cannot show the
+   * opposite, because the copy may itself be from before the rollback.
    */
-  async isStale(logId: number, snapshot: Pick<BaseSnapshot, 'lsn' | 'metadata'>): Promise<boolean> {
+  async checkSnapshot(
+    logId: number,
+    snapshot: Pick<BaseSnapshot, 'lsn' | 'metadata'>,
+    archive: RecordArchive,
+  ): Promise<'valid' | 'stale' | 'unchecked'> {
+    const isLater = (createdAt: bigint): boolean =>
+      Number(createdAt / 1_000_000n) > (readSnapshotTime(snapshot) ?? Infinity) + TOLERANCE_MS;
     const createdAt = await this.#readCreationTime(logId, snapshot.lsn);
-    if (typeof createdAt !== 'bigint') return createdAt === 'none';
-    return Number(createdAt / 1_000_000n) > (readSnapshotTime(snapshot) ?? Infinity) + TOLERANCE_MS;
+    if (createdAt !== 'trimmed') return createdAt === 'none' || isLater(createdAt) ? 'stale' : 'valid';
+    const archived = await ignorePortError(() => this.#readArchivedTime(archive, logId, snapshot.lsn));
+    return archived !== undefined && isLater(archived) ? 'stale' : 'unchecked';
   }
 
   /**
@@ -57,6 +71,16 @@ export class RollbackGuard {
     return after.every((one, index) => one === 'trimmed' || (one !== 'none' && one === before[index]));
   }
 
+  async #readArchivedTime(archive: RecordArchive, logId: number, lsn: bigint): Promise<bigint | undefined> {
+    this.#history ??= openNewest(archive);
+    const reader = await this.#history;
+    const extent = reader && findExtent(reader.history, logId);
+    if (reader === undefined || extent === undefined || lsn < extent.from || lsn >= extent.next)
+      return undefined;
+    for await (const [record] of reader.read(logId, { from: lsn, to: lsn + 1n })) return record?.createdAt;
+    return undefined;
+  }
+
   #readCreationTime(logId: number, lsn: bigint): Promise<bigint | 'none' | 'trimmed'> {
     return retry(this.#deps.clock, RETRYING, async () => {
       // The logs are read concurrently, and share one poll.
@@ -71,6 +95,11 @@ export class RollbackGuard {
       });
     });
   }
+}
+
+async function openNewest(archive: RecordArchive): Promise<HistoryReader | undefined> {
+  const newest = (await archive.listNumbers()).at(-1);
+  return newest === undefined ? undefined : await archive.open(newest);
 }
 
 export function staleSnapshotError(url: string, partitionId: number, lsn: bigint): DrError {

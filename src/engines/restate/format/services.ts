@@ -64,6 +64,16 @@ export function listDeployments({ bytes }: RegisterValue): Deployment[] | undefi
   });
 }
 
+/** Returns the time at which the newest deployment was registered, if the register is in FlexBuffers. */
+export function findLastRegistration({ bytes }: RegisterValue): number | undefined {
+  const decoded = decodeValue(bytes);
+  const entries = decoded.ok ? recordIn(decoded.value).deployments_v2 : undefined;
+  const times = (Array.isArray(entries) ? listOf(entries) : [])
+    .map((entry) => recordIn(entry).created_at)
+    .filter((at) => typeof at === 'bigint');
+  return times.length === 0 ? undefined : Math.max(...times.map(Number));
+}
+
 /** Lists the patterns of the rules. Returns `undefined` if the register is in an unknown format. */
 export function listRulePatterns({ bytes }: RegisterValue): string[] | undefined {
   if (bytes[0] !== BILROST) return undefined;

@@ -1,4 +1,5 @@
 import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
 import type { BaseRef, Bases } from '../../../repository/restateBases/Bases.ts';
 import type { Base, BaseLog } from '../../../repository/restateBases/format.ts';
 import {
@@ -10,8 +11,9 @@ import {
   readBaseTimes,
 } from '../../../repository/restateRecords/moments.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { findLastRegistration } from '../format/services.ts';
 import { toMilliseconds } from './scan.ts';
-import { type Damage, describeDamage, readRecord, type Source, toDamage } from './source.ts';
+import { type Damage, describeDamage, listRegisters, readRecord, type Source, toDamage } from './source.ts';
 
 /** A base from which a moment may be restorable. */
 export type Candidate = {
@@ -87,6 +89,12 @@ export async function findMomentByRecords(source: Source, stated: number): Promi
   const newest = Math.max(...times);
   if (times.length === 0) return undefined;
   return newest > stated + NODE_SKEW_MS ? newest : Math.min(stated, newest);
+}
+
+/** Whether the base has a deployment that Restate itself dated after this moment. */
+export function hasLaterDeployment(base: Base, moment: number): boolean {
+  const schema = listRegisters(base).get(SCHEMA);
+  return ((schema && findLastRegistration(schema)) ?? 0) > moment + NODE_SKEW_MS;
 }
 
 /**

@@ -2,7 +2,13 @@ import type { SetBackups } from '../../../repository/registerSets.ts';
 import { type BaseRef, Bases } from '../../../repository/restateBases/Bases.ts';
 import { findHistoryEnd, findLastRecordTimes } from '../../../repository/restateRecords/moments.ts';
 import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
-import { type Candidate, findMomentByRecords, isContinued, listCandidates } from './candidates.ts';
+import {
+  type Candidate,
+  findMomentByRecords,
+  hasLaterDeployment,
+  isContinued,
+  listCandidates,
+} from './candidates.ts';
 import { ServiceLedger } from './ServiceLedger.ts';
 import { type Cut, type Cuts, Scan, type ScanRequest } from './scan.ts';
 import {
@@ -22,6 +28,8 @@ export interface Restorable extends Cuts {
   readonly source: Source;
   /** Set if the cut is complete only if no record was committed after this time. Nothing in the repository shows that. */
   readonly assumesIdleFrom?: number;
+  /** Set if the base's deployments or rules belong to the cut only if the base is older than its writer stated. */
+  readonly assumesClockAhead?: boolean;
 }
 
 export interface Search {
@@ -127,9 +135,14 @@ async function tryCandidate(
   const isShorter = read !== undefined && (read.completeUntil ?? 0) < (history?.completeUntil ?? 0);
   const end = isShorter ? Math.min(until, findHistoryEnd(read, [times])) : until;
   const at = read === undefined ? earliest : Math.max(earliest, Math.min(wanted, end));
-  const found = await cutByTime(searching, source, { at, earliest });
+  const cuts = await cutByTime(searching, source, { at, earliest });
   // If the base is really later than the wanted moment, its registers may be too.
-  if (times.moment > wanted && !found.cut.inForce.isLogged) return undefined;
+  if (times.moment > wanted && !cuts.cut.inForce.isLogged) return undefined;
+  // Idle partitions keep their snapshots, so the base's stated time may be right although it was corrected.
+  const isLogged = cuts.cut.inForce.isLogged && cuts.proven?.inForce.isLogged !== false;
+  const assumesClockAhead = times.at > wanted && !isLogged;
+  if (assumesClockAhead && hasLaterDeployment(base, wanted)) return undefined;
+  const found = assumesClockAhead ? { ...cuts, assumesClockAhead } : cuts;
   if (history === undefined || history.clockEpoch !== undefined || found.cut.proof === 'barrier')
     return found;
   const { anyLog } = findLastRecordTimes(history);

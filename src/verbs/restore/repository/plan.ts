@@ -101,6 +101,9 @@ export type Selection = Pick<
 > & {
   /** See `Restorable`. */
   readonly assumesIdleFrom?: number;
+  readonly assumesClockAhead?: boolean;
+  /** The logs whose snapshots may be from before a rollback. */
+  readonly uncheckedSnapshots?: readonly number[];
   /** The replication of the old cluster's logs. */
   readonly replication: Replication;
   /** Damaged objects that the restore can do without. */
@@ -153,7 +156,14 @@ export function draftRestoreCluster(
   target: Target,
   request: Request,
 ): Draft<RestoreClusterPlan> {
-  const { replication: _replication, assumesIdleFrom: _idleFrom, warnings, ...selected } = selection;
+  const {
+    replication: _replication,
+    assumesIdleFrom: _idleFrom,
+    assumesClockAhead: _clockAhead,
+    uncheckedSnapshots: _unchecked,
+    warnings,
+    ...selected
+  } = selection;
   const { requirements, copy, life } = request;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const obstacles = [
@@ -243,7 +253,7 @@ function findMissingDestination({ logs }: Selection, { destination }: Target): s
 }
 
 function listAssumptions(selection: Selection, target: Target, request: Request): string[] {
-  const { proof, replication, assumesIdleFrom } = selection;
+  const { proof, replication, source, assumesIdleFrom, assumesClockAhead, uncheckedSnapshots } = selection;
   const { nodes, destination } = target;
   const silent = nodes.flatMap(({ state, address }) => (state === 'silent' ? [address] : []));
   const logServers = nodes.filter(
@@ -254,6 +264,10 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
       'The clocks of the old nodes agreed to within the time that one append takes, typically a few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. New work is not affected.',
     assumesIdleFrom !== undefined &&
       `The cluster did no work between ${new Date(assumesIdleFrom).toISOString()} and this moment. The readable records do not show that.`,
+    assumesClockAhead === true &&
+      `The listed deployments and rules were already in force at this moment. They come from a base that is dated ${new Date(source.base.at).toISOString()}, but whose snapshots are older. Either the clock that dated it was ahead, or the partitions were idle and the base may have later changes.`,
+    uncheckedSnapshots !== undefined &&
+      `No rollback of the old nodes’ volumes discarded records that are in the snapshots of these logs: ${uncheckedSnapshots.join(', ')}. The snapshots may be older than the base, and could not be compared with the logs.`,
     request.copy === undefined &&
       'The old cluster no longer runs. A cluster that is unreachable and has no follower shows no sign of life. The restored one calls the same deployments, and repeats the steps that came after this moment.',
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&

@@ -24,6 +24,7 @@ import {
 import { openPoints } from '../../../engines/restorePoints.ts';
 import { Bases } from '../../../repository/restateBases/Bases.ts';
 import { type Ancestor, listLineage } from '../../../repository/restateBases/origins.ts';
+import { listUncheckedSnapshots } from '../../../repository/restateRecords/moments.ts';
 import type { RestatePoint } from '../../../repository/snapshots/restorePoint.ts';
 import { pickPoint } from '../../../repository/snapshots/restorePoints.ts';
 import type { Selection } from './plan.ts';
@@ -236,7 +237,7 @@ function notRestorable(title: string, damage: readonly Damage[], latest: number 
 }
 
 async function toSelected(
-  { source, cut, assumesIdleFrom }: Restorable,
+  { source, cut, assumesIdleFrom, assumesClockAhead }: Restorable,
   rest: Pick<Selection, 'point' | 'nearestProven' | 'warnings'>,
 ): Promise<Selected> {
   const { bases, base, archive } = source;
@@ -247,10 +248,12 @@ async function toSelected(
     throw new DrError('E_BAD_SNAPSHOT', {
       message: `The registers of base ${base.id} cannot be used. ${damaged.join(' ')} Nothing was changed.`,
     });
+  const uncheckedSnapshots = listUncheckedSnapshots(base);
   const selection: Selection = {
     ...rest,
     at: cut.at,
-    ...omitUndefined({ proof: cut.proof, assumesIdleFrom }),
+    ...omitUndefined({ proof: cut.proof, assumesIdleFrom, assumesClockAhead }),
+    ...(uncheckedSnapshots.length > 0 && { uncheckedSnapshots }),
     services,
     source: {
       repository: bases.repository.url,

@@ -7,9 +7,10 @@ import { ClusterClock } from '../../../../src/engines/restate/ClusterClock.ts';
 import { RecordArchive } from '../../../../src/repository/restateRecords/RecordArchive.ts';
 import { recordBackupDeps } from '../../../../src/verbs/backup/restateData.ts';
 import { selectTime } from '../../../../src/verbs/restore/repository/select.ts';
+import { assumesBaseInForce, assumesNoRollback } from '../../../model/assumptions.ts';
 import { rewriteInFirstFormat } from '../../../model/firstFormat.ts';
 import { checkRestore } from '../../../model/oracle.ts';
-import { backUpOnce, startFollower } from '../../../model/processes.ts';
+import { backUpOnce, createPoint, startFollower } from '../../../model/processes.ts';
 import { MachineClock, TrueTime } from '../../../model/time.ts';
 import { copyLine, last } from '../../../model/truth.ts';
 import { HOUR_MS, World } from '../../../model/world.ts';
@@ -216,4 +217,93 @@ test('a moment after a damaged batch is refused although the newest batch is int
   await pass(world, 6_000);
   await world.repository.put(key, Buffer.from('damaged'));
   expect(await countRestored(world, moment)).toBeInstanceOf(DrError);
+});
+
+test.each(['a follower', 'a single backup'])(
+  'the range of a skewed archive of the first format keeps its end when %s extends it while a log is stalled',
+  async (writer) => {
+    const world = createWorld();
+    const { truth, cluster } = world;
+    const former = await follow(world, -2 * HOUR_MS, true);
+    await work(world);
+    truth.append(0, { kind: 'end', invocation: 'last' });
+    const end = world.time.now;
+    await pass(world, 800);
+    former.callsLeft = -1;
+    await rewriteInFirstFormat(world.repository);
+    const findEnd = async () =>
+      (await describeArchive(new RecordArchive(world.repository, truth.line.fingerprint)))?.restorable.at(-1)
+        ?.until;
+    expect(await findEnd()).toBe(end);
+    cluster.stalled = 1;
+    truth.append(1, { kind: 'end', invocation: 'unreadable' });
+    truth.append(0, { kind: 'end', invocation: 'archived' });
+    await (writer === 'a follower' ? follow(world) : backUpOnce(world, world.spawn(0)));
+    expect(await findEnd()).toBe(end);
+    // The end also survives a checkpoint.
+    await pass(world, 400_000, 400_000, 800);
+    expect(await findEnd()).toBe(end);
+    expect(await countRestored(world, end)).toBe(countRecords(world) - 2);
+  },
+);
+
+/** Leaves one base of the first format. It has the snapshots of the returned moment, and a later deployment. */
+async function deployWhileIdle(world: World, { isDated }: { isDated: boolean }): Promise<number> {
+  const { truth, cluster, time } = world;
+  for (const logId of truth.line.logs.keys()) await cluster.snapshot(logId);
+  const moment = time.now + 5_000;
+  await pass(world, 10_000);
+  const schema = { version: 2, deployments: ['dp_0', 'dp_new'], at: time.now };
+  truth.line.schemas.push({ ...schema, ...(isDated && { registeredAt: time.now }) });
+  (await follow(world, 0, true)).callsLeft = -1;
+  await rewriteInFirstFormat(world.repository);
+  // The archive's next follower extends its range beyond the idle time.
+  await follow(world);
+  return moment;
+}
+
+test('a base of the first format is not used for a moment before Restate’s date of its deployment', async () => {
+  const world = createWorld();
+  const moment = await deployWhileIdle(world, { isDated: true });
+  expect(await checkRestore(world, { at: moment })).toBeInstanceOf(DrError);
+  expect(await checkRestore(world, { at: Infinity })).toMatchObject({ schemaVersion: 2 });
+});
+
+test('the plan states its assumption if only the corrected time of a base dates the deployments', async () => {
+  const world = createWorld();
+  const moment = await deployWhileIdle(world, { isDated: false });
+  expect(await checkRestore(world, { at: moment })).toMatchObject({ schemaVersion: 2 });
+  const { connection } = world.spawn(0);
+  expect(assumesBaseInForce((await selectTime(connection, moment, {})).selection)).toBe(true);
+  expect(assumesBaseInForce((await selectTime(connection, Infinity, {})).selection)).toBe(false);
+});
+
+/** Leaves a snapshot of log 0 that has a lost record, and gives its LSN to another record. */
+async function replaceSnapshottedRecord(world: World): Promise<number> {
+  const { truth, cluster } = world;
+  const image = copyLine(truth.line);
+  truth.append(0, { kind: 'end', invocation: 'lost' });
+  const lsn = await cluster.snapshot(0);
+  world.time.now += 20_000;
+  truth.begin(image);
+  truth.append(0, { kind: 'end', invocation: 'other' });
+  return lsn;
+}
+
+test('the plan names a snapshot that could not be compared with its trimmed log', async () => {
+  const world = createWorld();
+  world.truth.trim(0, (await replaceSnapshottedRecord(world)) + 1);
+  expect(await createPoint(world, world.spawn(0))).toMatch(/done$/);
+  await checkRestore(world, { at: Infinity });
+  expect(world.counts.get('excused: stale snapshot')).toBe(1);
+  const { selection } = await selectTime(world.spawn(0).connection, Infinity, {});
+  expect([0, 1].map((logId) => assumesNoRollback(selection, logId))).toEqual([true, false]);
+});
+
+test('a base rejects a snapshot from before a rollback by the archived copy of its trimmed record', async () => {
+  const world = createWorld();
+  const lsn = await replaceSnapshottedRecord(world);
+  (await follow(world)).callsLeft = -1;
+  world.truth.trim(0, lsn + 1);
+  expect(await createPoint(world, world.spawn(0))).toContain('the log went back in time');
 });
