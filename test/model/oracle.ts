@@ -63,7 +63,8 @@ export async function checkRestore(world: World, request: Request): Promise<Rest
     ({ fingerprint }) => `${fingerprint}` === selection.source.fingerprint,
   );
   const takenIn = world.baseLines.get(source.bases.refOf(source.base).key) ?? last(own);
-  // A snapshot of an earlier line is excused only if the base's line had trimmed its last record, and the plan says so.
+  // A snapshot of an earlier line is excused only if the base's line had trimmed its last record, and the
+  // plan says so.
   const excused = source.base.logs.map(({ snapshot }, logId) => {
     const ids = restoredIds[logId]?.slice(0, Number(snapshot?.lsn ?? 0n)) ?? [];
     const isStated =

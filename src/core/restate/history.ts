@@ -40,8 +40,8 @@ export interface Progress {
   /** The last `completeUntil` without an epoch. The bases of that time are dated by the same clock. */
   readonly formerUntil?: number;
   /**
-   * Only without an epoch: the time up to which the records showed the history to be complete when a later release
-   * began to extend it. The records that were added since then may have left some logs behind.
+   * Only without an epoch: the time up to which the records showed the history to be complete when a later
+   * release began to extend it. The records that were added since then may have left some logs behind.
    */
   readonly recordsUntil?: number;
   /** When a follower last wrote to the history. Without a follower it is extended only now and then, so lag is expected. */

@@ -22,7 +22,10 @@ const snapshotSchema = z.strictObject({
   lsn: positionSchema,
   /** Restate's `metadata.json`, unchanged. */
   metadata: z.string(),
-  /** The snapshot is older than the base, and could not be compared with its log because record `lsn` was trimmed. */
+  /**
+   * The snapshot is older than the base, and could not be compared with its log because record `lsn` was
+   * trimmed.
+   */
   isUnchecked: z.literal(true).exactOptional(),
   files: z.array(fileSchema),
 });

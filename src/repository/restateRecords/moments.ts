@@ -53,8 +53,8 @@ export function readSnapshotTime({ metadata }: Pick<BaseSnapshot, 'metadata'>): 
 }
 
 /**
- * Lists the logs whose snapshots may be from before a rollback. The first format compared no snapshot with its log, so
- * there it lists every snapshot that is not dated within the time in which the base was taken.
+ * Lists the logs whose snapshots may be from before a rollback. The first format compared no snapshot with
+ * its log, so there it lists every snapshot that is not dated within the time in which the base was taken.
  */
 export function listUncheckedSnapshots({ id, at, begunAt, logs }: Base): number[] {
   const isUnchecked = (snapshot: BaseSnapshot): boolean => {

@@ -35,8 +35,8 @@ export class RollbackGuard {
    * destination may contain lost records, and Restate keeps it as the newest until the log has passed its LSN. Such a
    * snapshot is older than the record that now has its last LSN, or there is no such record.
    *
-   * If that record was trimmed, the archive's copy can still show that the snapshot is stale. It cannot show the
-   * opposite, because the copy may itself be from before the rollback.
+   * If that record was trimmed, the archive's copy can still show that the snapshot is stale. It cannot show
+   * the opposite, because the copy may itself be from before the rollback.
    */
   async checkSnapshot(
     logId: number,

@@ -28,7 +28,10 @@ export interface Restorable extends Cuts {
   readonly source: Source;
   /** Set if the cut is complete only if no record was committed after this time. Nothing in the repository shows that. */
   readonly assumesIdleFrom?: number;
-  /** Set if the base's deployments or rules belong to the cut only if the base is older than its writer stated. */
+  /**
+   * Set if the base's deployments or rules belong to the cut only if the base is older than its writer
+   * stated.
+   */
   readonly assumesClockAhead?: boolean;
 }
 

@@ -247,7 +247,9 @@ test.each(['a follower', 'a single backup'])(
   },
 );
 
-/** Leaves one base of the first format. It has the snapshots of the returned moment, and a later deployment. */
+/**
+ * Leaves one base of the first format. It has the snapshots of the returned moment, and a later deployment.
+ */
 async function deployWhileIdle(world: World, { isDated }: { isDated: boolean }): Promise<number> {
   const { truth, cluster, time } = world;
   for (const logId of truth.line.logs.keys()) await cluster.snapshot(logId);
