@@ -16,21 +16,25 @@ const CALM: Dangers = { wipes: false, trims: false, damage: false };
 function judge(dangers: Dangers) {
   const wrong: string[] = [];
   const refused: string[] = [];
+  const doubted: string[] = [];
   let oneChain = 0;
   let several = 0;
   for (let seed = SEED; seed < SEED + CASES; seed += 1) {
     const observation = new Historian(seed, dangers).run(10 + (seed % 7) * 12).world.observe();
     const possible = possibleChains(observation, LOG);
     if (possible.kind === 'not judged') continue;
-    const { verdict, segments, end } = reconstructLog(observation, LOG, NO_CONSENT);
+    const { verdict, segments, end, problems } = reconstructLog(observation, LOG, NO_CONSENT);
     const tip = segments.at(-1)?.logletId;
     if (possible.kind === 'one chain') oneChain += 1;
     else several += 1;
     const isPossible = possible.kind === 'one chain' && tip !== undefined && possible.tips.has(tip);
     if (verdict === 'proven' && !isPossible) wrong.push(`${seed}: ${tip} by ${end?.proof.kind}`);
-    if (verdict !== 'proven' && possible.kind === 'one chain') refused.push(`${seed}: ${verdict}`);
+    if (verdict === 'proven' || possible.kind !== 'one chain') continue;
+    // The enumeration has no worlds in which the register was rolled back, so it cannot judge a fork on a lost disk.
+    const isForkOnLostDisk = dangers.wipes && problems.every(({ kind }) => kind === 'fork may be hidden');
+    (isForkOnLostDisk ? doubted : refused).push(`${seed}: ${verdict}`);
   }
-  return { wrong, refused, oneChain, several };
+  return { wrong, refused, doubted, oneChain, several };
 }
 
 describe.each([
@@ -46,5 +50,9 @@ describe.each([
   test('at most 1% of the logs with only one possible chain are not proven', () => {
     expect(judged.oneChain).toBeGreaterThan(CASES / 5);
     expect(judged.refused.length / judged.oneChain, judged.refused.join('; ')).toBeLessThanOrEqual(0.01);
+  });
+
+  test('a replaced disk raises the doubt of a hidden fork in few of those logs', () => {
+    expect(judged.doubted.length / judged.oneChain, judged.doubted.join('; ')).toBeLessThanOrEqual(0.1);
   });
 });
