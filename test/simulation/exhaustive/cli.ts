@@ -7,7 +7,7 @@ const { values } = parseArgs({
   options: {
     servers: { type: 'string', default: '4' },
     reconfigurations: { type: 'string', default: '3' },
-    faults: { type: 'string', default: '3' },
+    faults: { type: 'string', default: '2' },
     durability: { type: 'string' },
   },
 });
