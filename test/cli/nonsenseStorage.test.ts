@@ -38,7 +38,7 @@ describeWith('s3', 'an S3 server that refuses the credentials', () => {
     expect(refused.code, refused.stdout).toBe(2);
     expect(validated<Failure>('error', refused.stdout).error).toMatchObject({
       code: 'E_DENIED',
-      message: expect.stringMatching(/nothing/i),
+      message: expect.stringContaining('had no effect'),
     });
     expect(refused.stdout + refused.stderr).not.toContain(s3.secretAccessKey);
     await sandbox.must(0, 'sandbox', 'lose-metastore');
