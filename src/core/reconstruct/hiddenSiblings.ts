@@ -52,7 +52,7 @@ export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
   for (let index = newest; index > 0; index -= 1) {
     const [parent, child] = [path[index - 1], path[index]];
     if (parent === undefined || child === undefined || wasChosenByRecovery(child, path[newest])) break;
-    // A loglet that was trimmed or lost has no descriptor, so the nearest later descriptor stands in for it.
+    // A loglet that was trimmed or lost has no descriptor, so use the nearest later descriptor instead.
     described = parent.descriptor ?? described;
     const terms = successorTerms(parent, input.chains);
     const { snapshots } = terms ?? described;
@@ -124,7 +124,7 @@ interface StoreHistory {
 type StoreHistories = ReadonlyMap<ServerId, ReadonlyMap<StoreId, StoreHistory>>;
 
 /**
- * What a server could have contributed to a sibling's nodeset. A `possible member` counts toward that nodeset, but
+ * The part that a server could have had in a sibling's nodeset. A `possible member` counts toward that nodeset, but
  * raises no doubt by itself: an operator has retired it, or it answers with the disk that it had at the time.
  */
 type Role = 'ruled out' | 'possible member' | 'unchecked' | 'replaced';

@@ -1,6 +1,6 @@
 /** Decides whether a node's version of Restate can load the data of a backup. */
 
-/** What a backup needs from the nodes that load it. */
+/** The requirements of a backup for the nodes that load it. */
 export interface Requirements {
   /** The versions of the old nodes. Empty if the backup does not record them. */
   readonly versions: readonly string[];
@@ -9,7 +9,7 @@ export interface Requirements {
   readonly hasCompactSchema: boolean;
 }
 
-/** What a node reveals before it has joined a cluster. Only a member reports its exact version. */
+/** The facts that a node reveals before it has joined a cluster. Only a member reports its exact version. */
 export interface Capabilities {
   /** The highest version of the node-to-node protocol that it knows. */
   readonly protocol: number;

@@ -25,7 +25,7 @@ export interface OtherCluster {
   readonly renamedTo?: string;
 }
 
-/** What is left of a cluster on its nodes. */
+/** The data of a cluster that remains on its nodes. */
 export interface Remains {
   readonly clusterName: string;
   readonly nodes: readonly NodeContents[];

@@ -106,7 +106,7 @@ async function collectOrphans(cluster: MixedCluster): Promise<void> {
     );
 }
 
-/** The log goes on for a while. Then the register, and perhaps the repository, is put back to its earlier state. */
+/** The log continues for a while. Then the register, and perhaps the repository, is put back to its earlier state. */
 async function rollBack(cluster: MixedCluster): Promise<void> {
   const { world, rng, log } = cluster;
   const copied = cluster.chain();

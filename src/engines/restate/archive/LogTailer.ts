@@ -120,7 +120,7 @@ export class LogTailer {
     };
   }
 
-  /** Reads one record. It is `none` if the log ends before it, and `trimmed` if no node can supply it any more. */
+  /** Reads one record. It is `none` if the log ends before it, and `trimmed` if no node can supply it any longer. */
   async readOne(
     view: ClusterView,
     lsn: bigint,

@@ -222,7 +222,7 @@ describe('a trim point in the last segment', () => {
     world.trim(14n);
     world.seal('A', ['s1']);
     expect(world.rebuild().verdict).toBe('proven');
-    // The same trim could have deleted a successor that started at 10, while the log went on on s3.
+    // The same trim could have deleted a successor that started at 10, while the log continued on s3.
     world.silence('s3');
     expect(kinds(world.rebuild())).toEqual(['successor may exist']);
   });
