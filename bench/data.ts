@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto';
 import { lastSegment } from '../src/core/chain.ts';
-import type { VirtualLog } from '../src/log/client/VirtualLog.ts';
-import { dataPrefix } from '../src/repository/data/format.ts';
+import type { VirtualLog } from '../src/log/client/virtualLog.ts';
+import { dataPrefix } from '../src/repository/native/data/format.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
 import { bareDownload, bareUpload, dataFile, deleteBelow, MIB, Restic } from './harness/dataPeers.ts';

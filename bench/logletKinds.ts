@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DrError } from '../src/core/errors.ts';
 import { logId } from '../src/core/ids.ts';
-import { findZooKeeper } from '../src/engines/zookeeper/server.ts';
-import type { VirtualLog } from '../src/log/client/VirtualLog.ts';
+import { findZooKeeper } from '../src/engines/metastore/zookeeper/server.ts';
+import type { VirtualLog } from '../src/log/client/virtualLog.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, connectTo, LOG } from './harness/cluster.ts';
 import { type Measured, statisticsOf, timed } from './harness/measure.ts';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { EXIT } from '../src/core/errorCatalogue.ts';
 import { ignorePortError } from '../src/core/errors.ts';
 import { lastReplicated } from '../src/core/restate/values.ts';
-import type { RestateCluster } from '../src/engines/restate/Cluster.ts';
+import type { RestateCluster } from '../src/engines/restate/cluster.ts';
 import { restateClusterAt } from '../src/engines/restate/connect.ts';
 import { readChains } from '../src/lab/sandbox/restate/settle.ts';
 import type { SandboxStatus } from '../src/lab/sandbox/results.ts';

@@ -1,6 +1,6 @@
 import { type Chain, lastSegment } from '../src/core/chain.ts';
-import type { LogServer } from '../src/log/LogServer.ts';
 import { openLoglet } from '../src/log/loglets/kinds.ts';
+import type { LogServer } from '../src/log/logServer.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, connectTo } from './harness/cluster.ts';
 import { fillStores } from './harness/filledStores.ts';

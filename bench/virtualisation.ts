@@ -1,6 +1,6 @@
 import { lastSegment } from '../src/core/chain.ts';
-import type { LogServer } from '../src/log/LogServer.ts';
 import { openLoglet } from '../src/log/loglets/kinds.ts';
+import type { LogServer } from '../src/log/logServer.ts';
 import type { Benchmark } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, statisticsOf } from './harness/measure.ts';

@@ -10,10 +10,10 @@ import { isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/
 import { sayingPasteable } from './cli/typed.ts';
 import { filesAt, isThere, openDataDir, readGiven, readInventory, registerKeep } from './cli/userFiles.ts';
 import { COMMAND_TABLE } from './commands.ts';
+import type { AnyConfig, Config, RestateConfig } from './config/config.ts';
+import { nativeOnly } from './config/parse.ts';
 import { omitUndefined } from './core/compare.ts';
 import { parseDuration } from './core/quantities.ts';
-import type { AnyConfig, Config, RestateConfig } from './engines/config/config.ts';
-import { nativeOnly } from './engines/config/parse.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
 import { playbooksDir, RunsDirectory } from './plans/runs/directory.ts';
 import {
@@ -89,7 +89,7 @@ export async function createApp(
       return opened(restateClusterAt(address, readRequestTimeout(values), route));
     },
     openKubernetes: async (request) => {
-      const { discover } = await import('./engines/restate/drivers/kubernetes/discover.ts');
+      const { discover } = await import('./engines/restate/nodes/drivers/kubernetes/discover.ts');
       const { GrpcRestateCluster } = await import('./engines/restate/restateCluster.ts');
       const discovery = opened(await discover(request, context));
       const { addresses, resolve } = discovery;
@@ -116,7 +116,7 @@ export async function createApp(
       return { server, url };
     },
     openThrowAwayRestate: async (clusterName) => {
-      const { startThrowAwayRestate } = await import('./engines/restate/throwAway.ts');
+      const { startThrowAwayRestate } = await import('./engines/restate/nodes/throwAway.ts');
       return await startThrowAwayRestate({
         dir: await throwAwayDirectory(),
         clusterName,
@@ -125,13 +125,13 @@ export async function createApp(
       });
     },
     openMetaStoreAdmin: async (loaded) => {
-      const { openMetaStoreAdmin } = await import('./engines/native/metaStoreAdmin.ts');
+      const { openMetaStoreAdmin } = await import('./engines/metastore/openAdmin.ts');
       return opened(await openMetaStoreAdmin(loaded, context));
     },
     openRegisterStoreAdmin: async (loaded) => {
       const { metaStore } = loaded;
       if (metaStore.kind !== 'etcd') return undefined;
-      const { openRegisterStoreAdmin } = await import('./engines/native/metaStoreAdmin.ts');
+      const { openRegisterStoreAdmin } = await import('./engines/metastore/openAdmin.ts');
       return opened(await openRegisterStoreAdmin(loaded, metaStore, context));
     },
     openLogServer: async (url) => {

@@ -1,10 +1,10 @@
 import type { Command, CommandSpec } from './cli/app.ts';
 import { type Options, usageError } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
+import { ENVIRONMENT } from './config/config.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { logId } from './core/ids.ts';
 import { formatId } from './engines/backups.ts';
-import { ENVIRONMENT } from './engines/config/config.ts';
 import { loadPlaybooks } from './guide/library.ts';
 import { SCENARIOS } from './lab/drill/scenarios.ts';
 import type { App } from './verbs/app.ts';

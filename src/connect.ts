@@ -10,7 +10,7 @@ import type { Cluster as Servers } from './engines/native/cluster.ts';
 import { newLogIn } from './engines/native/cluster.ts';
 import { connect as connectTo } from './engines/native/connect.ts';
 import { currentRegister } from './engines/native/currentRegister.ts';
-import type { VirtualLog } from './log/client/VirtualLog.ts';
+import type { VirtualLog } from './log/client/virtualLog.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import { silentReporter } from './system/ports.ts';
 

@@ -4,7 +4,7 @@ import type { ServerId } from './core/ids.ts';
 import { credentialsNow } from './engines/credentials.ts';
 import type { Credentials } from './log/http/connection.ts';
 import { HttpLogServer } from './log/http/httpLogServer.ts';
-import type { LogServer } from './log/LogServer.ts';
+import type { LogServer } from './log/logServer.ts';
 import { filesNow } from './system/files.ts';
 
 interface Peer {

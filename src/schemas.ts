@@ -2,10 +2,12 @@ import { z } from 'zod';
 import type { Command } from './cli/app.ts';
 import { usageError } from './cli/options.ts';
 import { withEarlierSchemas } from './compat/schemas.ts';
+import { configJsonSchema } from './config/schema.ts';
 import { EXIT } from './core/errorCatalogue.ts';
-import { configJsonSchema } from './engines/config/schema.ts';
+import { placeResultSchema } from './core/placement/members.ts';
+import { followEventSchema } from './engines/follow/status.ts';
 import { backupsVerifyResultSchema } from './engines/native/verifyBackups.ts';
-import { logTailSchema } from './engines/restate/tails.ts';
+import { logTailSchema } from './engines/restate/observe/tails.ts';
 import {
   guideSchema,
   playbookAnswersSchema,
@@ -30,14 +32,13 @@ import { plannedResult } from './plans/plan.ts';
 import { admitResultSchema } from './verbs/admit/plan.ts';
 import type { App } from './verbs/app.ts';
 import { assessmentSchema } from './verbs/assess/result.ts';
-import { followEventSchema } from './verbs/backup/follow/status.ts';
+import { backupResultSchema } from './verbs/backup/results.ts';
 import {
-  backupResultSchema,
   backupsDiffResultSchema,
   backupsListResultSchema,
   backupsPruneResultSchema,
   backupsShowResultSchema,
-} from './verbs/backup/results.ts';
+} from './verbs/backups/results.ts';
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { testRestoreResultSchema } from './verbs/backups/testRestore.ts';
@@ -49,7 +50,6 @@ import { keyMadeSchema } from './verbs/keys/create.ts';
 import { keysRevokeSchema } from './verbs/keys/revoke.ts';
 import { keysListSchema } from './verbs/keys/signers.ts';
 import {
-  ackedResultSchema,
   logAppendResultSchema,
   logCreateResultSchema,
   logDismissResultSchema,
@@ -58,7 +58,6 @@ import {
   logTailResultSchema,
   logTrimResultSchema,
 } from './verbs/log/results.ts';
-import { placeResultSchema } from './verbs/place/members.ts';
 import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
 import {
   applicationResultSchema,
@@ -68,9 +67,9 @@ import {
 import { reconfigureResultSchema } from './verbs/reconfigure/plan.ts';
 import { repairResultSchema } from './verbs/repair/native/schema.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
-import { restoreResultSchema } from './verbs/restore/log/plan.ts';
-import { restorePointResultSchema } from './verbs/restore/native/plan.ts';
-import { restoreClusterResultSchema } from './verbs/restore/repository/plan.ts';
+import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
+import { restorePointResultSchema } from './verbs/restore/native/point/plan.ts';
+import { restoreClusterResultSchema } from './verbs/restore/restate/repository/plan.ts';
 import {
   pointCreatedSchema,
   pointReleasedSchema,
@@ -80,10 +79,10 @@ import {
 } from './verbs/restore-point/results.ts';
 import { retireResultSchema } from './verbs/retire/plan.ts';
 import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
-import { severalLogsResultDocumentSchema } from './verbs/runs/savedPlans.ts';
+import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';
 import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
-import { verificationSchema } from './verbs/verify/result.ts';
+import { ackedResultSchema, verificationSchema } from './verbs/verify/result.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
 const registersResultSchema = plannedResult(registersPlanSchema.shape, {

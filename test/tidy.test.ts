@@ -6,18 +6,19 @@ import { expect, test } from 'vitest';
  * The layers of `src`, lowest first. A file may import only from its own layer and lower ones, and this includes type
  * imports. Files outside these layers wire everything together.
  */
-const ROOMS = [
+const LAYERS = [
   'core',
-  'compat/formats',
   'system',
   'repository',
   'log',
+  'config',
   'engines',
   'cli',
   'plans',
   'verbs',
   'guide',
   'lab',
+  'compat',
 ];
 
 /**
@@ -26,16 +27,17 @@ const ROOMS = [
  */
 const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['zod', '@node-rs/crc32', 'node:crypto', 'node:zlib'],
-  'src/compat/formats': ['node:crypto'],
-  'src/repository/snapshots': ['zod'],
-  'src/repository/data': ['zod'],
+  'src/repository/native': ['zod'],
   'src/log/client': [],
   'src/log/loglets': [],
   'src/log/wire': ['zod'],
   'src/engines/native': ['zod', 'node:path'],
+  'src/engines/follow': ['zod'],
+  'src/engines/restate/follow': ['zod'],
   'src/plans/severalLogs': ['zod'],
+  'src/plans/newMetaStore': ['zod'],
   'src/verbs': ['zod'],
-  'src/guide': ['zod', 'yaml'],
+  'src/guide': ['zod', 'yaml', 'node:crypto'],
 };
 
 /**
@@ -43,19 +45,21 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
  * paths.
  */
 const PURE = [
-  ...[
-    'src/core/',
-    'src/verbs/',
-    'src/engines/restate/format/',
-    'src/plans/runs/journal.ts',
-    'src/cli/text.ts',
-    'src/plans/plan.ts',
-    'src/plans/text.ts',
-    'src/plans/consent.ts',
-  ],
-  ...['src/repository/snapshots/format.ts', 'src/repository/data/format.ts'],
-  ...['src/repository/registerSet.ts', 'src/repository/snapshots/restorePoint.ts'],
-  'src/engines/MetaStoreAdmin.ts',
+  'src/core/',
+  'src/verbs/',
+  'src/config/members.ts',
+  'src/engines/metastore/admin.ts',
+  'src/engines/restate/format/',
+  'src/plans/consent.ts',
+  'src/plans/newMetaStore/plan.ts',
+  'src/plans/newMetaStore/schema.ts',
+  'src/plans/plan.ts',
+  'src/plans/runs/journal.ts',
+  'src/plans/text.ts',
+  'src/repository/native/data/format.ts',
+  'src/repository/native/snapshots/format.ts',
+  'src/repository/restate/registerSet.ts',
+  'src/repository/restorePoint.ts',
 ];
 
 /** Patterns that are forbidden in the `QUIET` directories, or in all of `src` if `isAnywhere` is set. */
@@ -82,6 +86,10 @@ const BANS: readonly {
   },
 ];
 
+/** What a verb offers to other verbs: the functions in its `index.ts`, and the schemas of its plans and results. */
+const ENTRY_POINT = /^src\/verbs\/[^/]+\/index\.ts$/;
+const DOCUMENTS = /\/(schema|results?)\.ts$/;
+
 const MAX_LINES = 400;
 /** Catalogues and tables are exempt from the line limit, because they list many items of one kind. */
 const CATALOGUES = [/errorCatalogue\.ts$/, /findings/, /schemas?\.ts$/];
@@ -103,7 +111,7 @@ const imports = new Map(files.map((file) => [file, importsOf(file, texts.get(fil
 test('a file imports only from its own layer and lower ones', () => {
   const upward = files.flatMap((file) =>
     (imports.get(file) ?? [])
-      .filter((target) => target.startsWith('src/') && floorOf(target) > floorOf(file))
+      .filter((target) => target.startsWith('src/') && layerOf(target) > layerOf(file))
       .map((target) => `${file} imports ${target}`),
   );
   expect(upward).toEqual([]);
@@ -123,11 +131,24 @@ test('side-effect-free directories import only their allowed packages', () => {
 });
 
 test('there are no import cycles, including type imports', () => {
-  expect(circles()).toEqual([]);
+  expect(cycles()).toEqual([]);
+});
+
+test('a verb imports only the entry point and the published documents of another verb', () => {
+  const internal = files.flatMap((file) =>
+    (imports.get(file) ?? [])
+      .filter((target) => verbOf(file) && verbOf(target) && verbOf(file) !== verbOf(target))
+      .filter((target) => !ENTRY_POINT.test(target) && !DOCUMENTS.test(target))
+      .map((target) => `${file} imports ${target}`),
+  );
+  expect(internal).toEqual([]);
+});
+
+test('file names are in camel case', () => {
+  expect(files.filter((file) => !/\/[a-z][a-zA-Z0-9]*\.ts$/.test(file))).toEqual([]);
 });
 
 test('no two verbs import each other, directly or through others', () => {
-  const verbOf = (file: string) => /^src\/verbs\/([^/]+)\//.exec(file)?.[1];
   const calls = new Map<string, Set<string>>();
   for (const [file, targets] of imports) {
     const verb = verbOf(file);
@@ -169,7 +190,7 @@ test('no file except a catalogue exceeds the line limit', () => {
   );
 });
 
-test('no file consists only of re-exports', () => {
+test("no file except a verb's entry point consists only of re-exports", () => {
   const barrels = files.filter((file) => {
     const statements = code(texts.get(file) ?? '')
       .split('\n')
@@ -179,7 +200,7 @@ test('no file consists only of re-exports', () => {
       statements.every((line) => /^(export (type )?(\*|\{).* from |\s+\w+,|\} from )/.test(line))
     );
   });
-  expect(barrels).toEqual([]);
+  expect(barrels.filter((file) => !ENTRY_POINT.test(file))).toEqual([]);
 });
 
 test('every file is imported or is an entry point', () => {
@@ -188,9 +209,13 @@ test('every file is imported or is an entry point', () => {
 });
 
 /** Returns the index of the file's layer. A file outside all layers ranks above them. */
-function floorOf(file: string): number {
-  const floor = ROOMS.findIndex((room) => file.startsWith(`src/${room}/`));
-  return floor < 0 ? ROOMS.length : floor;
+function layerOf(file: string): number {
+  const index = LAYERS.findIndex((layer) => file.startsWith(`src/${layer}/`));
+  return index < 0 ? LAYERS.length : index;
+}
+
+function verbOf(file: string): string | undefined {
+  return /^src\/verbs\/([^/]+)\//.exec(file)?.[1];
 }
 
 function quietIn(file: string): readonly string[] | undefined {
@@ -198,14 +223,14 @@ function quietIn(file: string): readonly string[] | undefined {
 }
 
 /** Returns the import cycles, each as a sorted list of files that all reach each other. */
-function circles(): string[][] {
+function cycles(): string[][] {
   const reached = new Map(files.map((file) => [file, reachedFrom(file)]));
   const seen = new Set<string>();
   return files.flatMap((file) => {
     if (seen.has(file) || !reached.get(file)?.has(file)) return [];
-    const circle = files.filter((other) => reached.get(file)?.has(other) && reached.get(other)?.has(file));
-    for (const other of circle) seen.add(other);
-    return [circle];
+    const cycle = files.filter((other) => reached.get(file)?.has(other) && reached.get(other)?.has(file));
+    for (const other of cycle) seen.add(other);
+    return [cycle];
   });
 }
 

@@ -4,7 +4,7 @@ import { loadConfig } from '../../src/cli/configFile.ts';
 import { type LogId, logId } from '../../src/core/ids.ts';
 import { type Connection, openLog } from '../../src/engines/connection.ts';
 import { connect } from '../../src/engines/native/connect.ts';
-import type { VirtualLog } from '../../src/log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { systemClock, systemRandom } from '../../src/system/machine.ts';
 import { silentReporter } from '../../src/system/ports.ts';
 import type { Setting } from './benchmark.ts';

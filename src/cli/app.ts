@@ -1,20 +1,20 @@
+import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../config/config.ts';
 import type { NextCommand } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
-import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../engines/config/config.ts';
+import type { Advice } from '../core/text.ts';
 import type { AnyConnection, Connection } from '../engines/connection.ts';
-import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/MetaStoreAdmin.ts';
-import type { RegisterKeep, RestateCluster } from '../engines/restate/Cluster.ts';
-import type { Discovery, DiscoveryRequest } from '../engines/restate/drivers/kubernetes/discover.ts';
-import type { ThrowAwayRestate } from '../engines/restate/throwAway.ts';
-import type { InventoryItem, LogServer, StoppedServer } from '../log/LogServer.ts';
-import type { MetaStore } from '../log/MetaStore.ts';
-import type { Repository } from '../repository/Repository.ts';
+import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/metastore/admin.ts';
+import type { RegisterKeep, RestateCluster } from '../engines/restate/cluster.ts';
+import type { Discovery, DiscoveryRequest } from '../engines/restate/nodes/drivers/kubernetes/discover.ts';
+import type { ThrowAwayRestate } from '../engines/restate/nodes/throwAway.ts';
+import type { InventoryItem, LogServer, StoppedServer } from '../log/logServer.ts';
+import type { MetaStore } from '../log/metaStore.ts';
+import type { Repository } from '../repository/repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Exited } from '../system/subprocess.ts';
 import { type Options, usageError } from './options.ts';
-import type { Advice } from './text.ts';
 
 /** Flags that every command takes. */
 interface GlobalFlags {

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../config/config.ts';
+import type { Context } from '../config/normalize.ts';
+import { nativeOnly, parseConfig } from '../config/parse.ts';
+import { YAML_LIMIT } from '../config/problems.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
-import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../engines/config/config.ts';
-import type { Context } from '../engines/config/normalize.ts';
-import { nativeOnly, parseConfig } from '../engines/config/parse.ts';
-import { YAML_LIMIT } from '../engines/config/problems.ts';
 import { isThere, readAtMost } from './userFiles.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;

@@ -1,7 +1,7 @@
 import { type NextCommand, nextCommand, shellText } from '../core/commandLine.ts';
+import { adviceText } from '../core/text.ts';
 import type { Cli, Typed } from './app.ts';
 import { GLOBAL_OPTIONS } from './program.ts';
-import { adviceText } from './text.ts';
 
 /** The flags that select a cluster and the directory that records its runs. */
 const NAMES_CLUSTER = new Set([

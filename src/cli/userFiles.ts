@@ -4,9 +4,13 @@ import { access, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DrError, PortError } from '../core/errors.ts';
 import { registerSetDigest } from '../core/registerSet.ts';
-import type { RegisterKeep } from '../engines/restate/Cluster.ts';
-import type { InventoryItem, StoppedServer } from '../log/LogServer.ts';
-import { decodeRegisterSet, encodeRegisterSet, type RegisterSetDocument } from '../repository/registerSet.ts';
+import type { RegisterKeep } from '../engines/restate/cluster.ts';
+import type { InventoryItem, StoppedServer } from '../log/logServer.ts';
+import {
+  decodeRegisterSet,
+  encodeRegisterSet,
+  type RegisterSetDocument,
+} from '../repository/restate/registerSet.ts';
 import { createFile, makeDirectory } from '../system/durableFile.ts';
 import { orDiskError } from '../system/files.ts';
 

@@ -1,7 +1,7 @@
 import type { Command, CommandSpec } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
+import { OFFER_LOST } from '../guide/earlierPlaybooks.ts';
 import type { App } from '../verbs/app.ts';
-import { OFFER_LOST } from './formats/playbooks.ts';
 import type { Wrapper } from './wrapper.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { LogPlan, RebuildPlan } from '../verbs/rebuild-metastore/native/schema.ts';
-import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { mapDocuments, type Wrapper } from './wrapper.ts';
 
 /** Fields that the `--json` plans of dda11f9d had. They are only printed: saved plans and their digests do not have them. */

@@ -1,6 +1,6 @@
-import { durationText } from '../cli/text.ts';
 import { pasteable } from '../cli/typed.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
+import { durationText } from '../core/text.ts';
 import { describeRunHead, fenced, list, report, section, table } from '../guide/report.ts';
 import { listSteps } from '../plans/runs/store.ts';
 import type { App } from '../verbs/app.ts';

@@ -1,9 +1,9 @@
 import { type Command, confirmApply } from '../cli/app.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
+import { approvalCode } from '../guide/approvalCode.ts';
 import type { App } from '../verbs/app.ts';
 import { describeSavedPlan } from '../verbs/runs/command.ts';
-import { decodePlanFile } from '../verbs/runs/savedPlans.ts';
-import { approvalCode } from './formats/approval.ts';
+import { decodePlanFile } from '../verbs/savedPlans.ts';
 import type { Wrapper } from './wrapper.ts';
 
 const REPLACEMENT = 'save the plan with --plan-out and let the second person apply that file';

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { type ChainIdentity, identityOf } from '../core/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import type { LogId } from '../core/ids.ts';
-import type { MetaStore } from '../log/MetaStore.ts';
+import type { MetaStore } from '../log/metaStore.ts';
 import { failureReply, parseAfter, parseLogId } from '../log/metastore/server.ts';
 import type { HttpServer } from '../log/serving/httpServer.ts';
 import type { Clock } from '../system/ports.ts';

@@ -1,7 +1,7 @@
 import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
-import type { Advice } from '../cli/text.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
+import type { Advice } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';
 
 /** Adds the behaviour of an earlier release around the current command. */

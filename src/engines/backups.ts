@@ -2,17 +2,17 @@ import { logIdSchema } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
 import type { LogId } from '../core/ids.ts';
 import { recoveryId, type ServerId } from '../core/ids.ts';
-import type { LogServer } from '../log/LogServer.ts';
-import type { MetaStore } from '../log/MetaStore.ts';
+import type { LogServer } from '../log/logServer.ts';
+import type { MetaStore } from '../log/metaStore.ts';
 import { limitRequests } from '../repository/limited.ts';
-import type { SnapshotRef } from '../repository/snapshots/format.ts';
-import type { SnapshotItem } from '../repository/snapshots/read.ts';
-import type { Snapshots } from '../repository/snapshots/Snapshots.ts';
+import type { SnapshotRef } from '../repository/native/snapshots/format.ts';
+import type { SnapshotItem } from '../repository/native/snapshots/read.ts';
+import type { Snapshots } from '../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../system/concurrency.ts';
 import type { Reporter } from '../system/ports.ts';
 import type { Connection, RestateConnection } from './connection.ts';
 import type { DataBackupDeps } from './native/backupData.ts';
-import type { SetBackupDeps } from './restate/backup.ts';
+import type { SetBackupDeps } from './restate/backup/registerSets.ts';
 
 /** The dependencies of the backup operations. Throws `E_CONFIG` if no repository is configured. */
 export function backupDeps({ cluster, config }: Connection): BackupDeps {

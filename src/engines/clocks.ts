@@ -1,9 +1,9 @@
 import { Agent, request } from 'undici';
+import type { Config } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
-import { repositoryScheme } from '../repository/backends.ts';
+import { repositoryScheme } from '../repository/backends/schemes.ts';
 import { parseSocketPath } from '../system/network.ts';
 import type { Clock, ClockReading } from '../system/ports.ts';
-import type { Config } from './config/config.ts';
 import { etcdOptions } from './credentials.ts';
 
 interface Asked {

@@ -1,13 +1,13 @@
+import type { Config, RestateConfig } from '../config/config.ts';
 import type { LogId } from '../core/ids.ts';
-import { VirtualLog } from '../log/client/VirtualLog.ts';
-import type { ChainCache } from '../log/MetaStore.ts';
-import type { Repository } from '../repository/Repository.ts';
-import type { SetBackups } from '../repository/registerSets.ts';
+import { VirtualLog } from '../log/client/virtualLog.ts';
+import type { ChainCache } from '../log/metaStore.ts';
+import type { Repository } from '../repository/repository.ts';
+import type { SetBackups } from '../repository/restate/registerSets.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
-import type { Config, RestateConfig } from './config/config.ts';
 import type { Cluster } from './native/cluster.ts';
-import type { NodeControl, RestateCluster } from './restate/Cluster.ts';
-import type { RestateDeps } from './restate/observe.ts';
+import type { NodeControl, RestateCluster } from './restate/cluster.ts';
+import type { RestateDeps } from './restate/observe/observe.ts';
 
 /** A configured cluster, with a driver for each component. No request has been sent yet. */
 export interface Connection {

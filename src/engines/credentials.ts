@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
+import type { CredentialFiles, EtcdConfig } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import type { Credentials } from '../log/http/connection.ts';
 import { EtcdMetaStore, type EtcdMetaStoreOptions } from '../log/metastore/etcd/etcdMetaStore.ts';
 import { filesNow } from '../system/files.ts';
 import { isOverheard } from '../system/network.ts';
-import type { CredentialFiles, EtcdConfig } from './config/config.ts';
 
 /**
  * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is unreadable.

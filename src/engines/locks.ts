@@ -1,10 +1,10 @@
-import { listed } from '../repository/Repository.ts';
-import { type LockScope, lockNewestMoment } from '../repository/restateRecords/locks.ts';
-import { lockNewestBackup } from '../repository/snapshots/locks.ts';
+import { lockNewestBackup } from '../repository/native/snapshots/locks.ts';
+import { listed } from '../repository/repository.ts';
+import { type LockScope, lockNewestMoment } from '../repository/restate/records/locks.ts';
 import { dataDeps, setBackupDeps } from './backups.ts';
 import type { AnyConnection } from './connection.ts';
-import { takeSet } from './restate/backup.ts';
-import { configPrefix } from './restate/savedConfig.ts';
+import { takeSet } from './restate/backup/registerSets.ts';
+import { configPrefix } from './restate/backup/savedConfig.ts';
 
 /** Extends the locks of all objects that the cluster's newest backup needs. Without Object Lock, it does nothing. */
 export async function extendLocks(connection: AnyConnection, scope: LockScope = {}): Promise<void> {

@@ -1,9 +1,9 @@
 import { DrError } from '../core/errors.ts';
 import type { LogId, Position } from '../core/ids.ts';
-import type { LogArchive } from '../repository/data/LogArchive.ts';
-import type { Repository } from '../repository/Repository.ts';
-import type { NativePoint, RestatePoint, RestorePoint } from '../repository/snapshots/restorePoint.ts';
-import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
+import type { LogArchive } from '../repository/native/data/logArchive.ts';
+import type { Repository } from '../repository/repository.ts';
+import type { NativePoint, RestatePoint, RestorePoint } from '../repository/restorePoint.ts';
+import { RestorePoints } from '../repository/restorePoints.ts';
 import { dataDeps, setBackupDeps } from './backups.ts';
 import type { AnyConnection, RestateConnection } from './connection.ts';
 

@@ -1,9 +1,10 @@
 import { omitUndefined } from '../core/compare.ts';
-import type { Repository } from '../repository/Repository.ts';
-import type { SetBackups } from '../repository/registerSets.ts';
-import { listAncestry } from '../repository/restateBases/branches.ts';
-import { listRetainedBranches } from '../repository/restateRecords/pruneBranches.ts';
-import { RecordArchive } from '../repository/restateRecords/RecordArchive.ts';
+import type { Repository } from '../repository/repository.ts';
+import { listAncestry } from '../repository/restate/bases/branches.ts';
+import { listRetainedBranches } from '../repository/restate/records/pruneBranches.ts';
+import { RecordArchive } from '../repository/restate/records/recordArchive.ts';
+import type { SetBackups } from '../repository/restate/registerSets.ts';
+import { RestorePoints } from '../repository/restorePoints.ts';
 import {
   isFingerprint,
   type RetentionPolicy,
@@ -11,11 +12,10 @@ import {
   updateRetention,
 } from '../repository/retentionPolicy.ts';
 import { unlessSigned } from '../repository/signed/keyless.ts';
-import { RestorePoints } from '../repository/snapshots/restorePoints.ts';
 import { Semaphore } from '../system/concurrency.ts';
 import type { Clock, Reporter } from '../system/ports.ts';
 import { describeArchive } from './restate/archive/summary.ts';
-import { publishOrigins } from './restate/revive/unlisted.ts';
+import { publishOrigins } from './restate/restore/unlisted.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

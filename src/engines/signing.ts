@@ -1,11 +1,11 @@
 import { stat } from 'node:fs/promises';
+import type { RepositoryConfig } from '../config/config.ts';
 import { DrError } from '../core/errors.ts';
-import type { Repository } from '../repository/Repository.ts';
-import { EncryptedRepository } from '../repository/signed/EncryptedRepository.ts';
+import type { Repository } from '../repository/repository.ts';
+import { EncryptedRepository } from '../repository/signed/encryptedRepository.ts';
 import { PrivateKey, PublicKey } from '../repository/signed/key.ts';
-import { type RepositoryKeys, SignedRepository } from '../repository/signed/SignedRepository.ts';
+import { type RepositoryKeys, SignedRepository } from '../repository/signed/signedRepository.ts';
 import type { Reporter } from '../system/ports.ts';
-import type { RepositoryConfig } from './config/config.ts';
 import { readCredential } from './credentials.ts';
 
 type KeysConfig = NonNullable<RepositoryConfig['keys']>;

@@ -1,6 +1,6 @@
 import { DrError } from '../core/errors.ts';
 import { missingFlags } from '../plans/consent.ts';
-import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';

@@ -1,5 +1,5 @@
-import { approvalCode } from '../compat/formats/approval.ts';
 import { shellText } from '../core/commandLine.ts';
+import { approvalCode } from './approvalCode.ts';
 import { ask } from './ask.ts';
 import type { Context, Planned, Work } from './context.ts';
 import type { RunStep } from './format.ts';

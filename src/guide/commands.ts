@@ -1,7 +1,7 @@
 import { stringify } from 'yaml';
 import type { Command } from '../cli/app.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
-import { listOf } from '../plans/text.ts';
+import { listOf } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';
 import { answersOf } from './ask.ts';
 import { createRunner } from './commandRunner.ts';

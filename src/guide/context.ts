@@ -1,6 +1,6 @@
 import type { Prompter } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
-import type { AnyPlan } from '../verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { type ConditionInput, type FoundFile, filesIn, filled } from './conditions.ts';
 import type { Condition, Playbook } from './format.ts';
 import type { AnswersFile, PlaybookEvent, Progress } from './progress.ts';

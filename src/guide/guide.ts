@@ -1,11 +1,10 @@
 import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
-import { momentText } from '../cli/text.ts';
+import type { AnyConfig } from '../config/config.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { groupByCause } from '../core/findings/causes.ts';
-import type { AnyConfig } from '../engines/config/config.ts';
-import { listOf } from '../plans/text.ts';
+import { listOf, momentText } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
 import { chooseExit } from '../verbs/assess/command.ts';

@@ -1,8 +1,8 @@
 import type { CommandSpec, CommandTable } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../cli/program.ts';
+import type { AnyConfig } from '../config/config.ts';
 import { DrError } from '../core/errors.ts';
-import type { AnyConfig } from '../engines/config/config.ts';
 import type { App } from '../verbs/app.ts';
 import type { Playbook } from './format.ts';
 import { badFile, type Commands, type Parsed, parsePlaybook } from './parse.ts';

@@ -1,10 +1,10 @@
 import type { z } from 'zod';
-import { upgradePlaybook } from '../compat/formats/playbooks.ts';
+import type { ConfigProblem } from '../config/config.ts';
+import { parseYaml, toProblems } from '../config/problems.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
-import type { ConfigProblem } from '../engines/config/config.ts';
-import { parseYaml, toProblems } from '../engines/config/problems.ts';
 import { ADDRESS_NAMES, answersIn, codesIn } from './conditions.ts';
+import { upgradePlaybook } from './earlierPlaybooks.ts';
 import {
   CONSENT_FLAGS,
   type Condition,

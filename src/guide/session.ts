@@ -1,8 +1,7 @@
-import { upgradePlaybook } from '../compat/formats/playbooks.ts';
+import { clusterIdIn } from '../config/config.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
-import { clusterIdIn } from '../engines/config/config.ts';
 import type { JournalRecord } from '../plans/runs/journal.ts';
 import type { OpenRun } from '../plans/runs/store.ts';
 import type { App } from '../verbs/app.ts';
@@ -10,6 +9,7 @@ import { applyPlanned } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';
 import { type Context, gatherInput, Navigation, type PlaybookOptions } from './context.ts';
+import { upgradePlaybook } from './earlierPlaybooks.ts';
 import type { Playbook, Step } from './format.ts';
 import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
 import { manual, run, type StepEnd } from './run.ts';

@@ -1,6 +1,5 @@
-import { folded } from '../cli/text.ts';
 import { groupByCause } from '../core/findings/causes.ts';
-import { listOf } from '../plans/text.ts';
+import { folded, listOf } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';

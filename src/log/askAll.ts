@@ -1,6 +1,6 @@
 import { attempt, isPortError, NotOffered, type PortError, reasonOf } from '../core/errors.ts';
 import type { ServerId } from '../core/ids.ts';
-import type { Answer, LogServer, Refusal } from './LogServer.ts';
+import type { Answer, LogServer, Refusal } from './logServer.ts';
 
 /** One server's response, or the reason why there was none. */
 export type Reply<T> =

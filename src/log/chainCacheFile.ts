@@ -5,7 +5,7 @@ import { decodeRegister, encodeRegister } from '../core/codec/chain.ts';
 import { PortError } from '../core/errors.ts';
 import { type LogId, logId } from '../core/ids.ts';
 import { isFileError, makeDirectory, replaceFile } from '../system/durableFile.ts';
-import type { ChainCache } from './MetaStore.ts';
+import type { ChainCache } from './metaStore.ts';
 
 const SUFFIX = '.chain.json';
 

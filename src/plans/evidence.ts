@@ -7,7 +7,7 @@ import { findSnapshot } from '../engines/backups.ts';
 import type { Connection } from '../engines/connection.ts';
 import type { Cluster } from '../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../engines/native/observe.ts';
-import type { MetaStore } from '../log/MetaStore.ts';
+import type { MetaStore } from '../log/metaStore.ts';
 
 /**
  * The evidence that the flags name. Local paths are made absolute, so that a run can be resumed from another directory.

@@ -1,10 +1,10 @@
 import { z } from 'zod';
-import { type UpgradedPlan, upgradePlan } from '../compat/formats/plans.ts';
 import { digestOf } from '../core/canonical.ts';
 import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
 import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
+import { type UpgradedPlan, upgradePlan } from './earlierPlans.ts';
 import type { Plan } from './plan.ts';
 
 /** A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, and a digest over both. */

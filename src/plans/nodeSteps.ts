@@ -1,6 +1,6 @@
-import type { NodeControl, NodeLocation } from '../engines/restate/Cluster.ts';
-import { locateNode } from '../engines/restate/nodeControl.ts';
-import type { RestateDeps } from '../engines/restate/observe.ts';
+import type { NodeControl, NodeLocation } from '../engines/restate/cluster.ts';
+import { locateNode } from '../engines/restate/nodes/nodeControl.ts';
+import type { RestateDeps } from '../engines/restate/observe/observe.ts';
 import type { Journal } from './runs/journal.ts';
 import type { Step } from './steps.ts';
 

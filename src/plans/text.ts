@@ -1,10 +1,10 @@
-import { momentText } from '../cli/text.ts';
 import { consentFlags } from '../core/commandLine.ts';
 import { describeDurability, type NodesetMember } from '../core/durability.ts';
 import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { replicaGroups } from '../core/stripes.ts';
+import { listOf, momentText } from '../core/text.ts';
 import { missingFlags } from './consent.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
@@ -13,11 +13,6 @@ export function notJoined(nodes: readonly string[]): string[] {
   return nodes.length === 0
     ? []
     : [`Not joined yet: ${names(nodes)}. Run \`vlog-dr assess\` to see what to do.`];
-}
-
-/** Builds a list without the `false` and `undefined` items: `listOf('a', isLate && 'b')`. */
-export function listOf<T>(...all: readonly (T | false | undefined)[]): T[] {
-  return all.filter((one): one is T => one !== false && one !== undefined);
 }
 
 /** The label of each severity, shared by all output. */

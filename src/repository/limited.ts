@@ -1,6 +1,6 @@
 import { Semaphore } from '../system/concurrency.ts';
 import { type Clock, withMethods } from '../system/ports.ts';
-import type { Repository, RepositoryGuarantees } from './Repository.ts';
+import type { Repository, RepositoryGuarantees } from './repository.ts';
 
 /**
  * Wraps a repository so that at most `most` reads and writes of objects run at once. A request that waits here has not

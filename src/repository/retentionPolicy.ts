@@ -2,9 +2,9 @@ import { z } from 'zod';
 import { canonicalJson } from '../core/canonical.ts';
 import { digestSchema, type Frozen } from '../core/codec/common.ts';
 import { ignorePortError } from '../core/errors.ts';
-import { listed, type Repository, readObject } from './Repository.ts';
-import { createObject } from './snapshots/documents.ts';
-import { decodeSigned, encodeDocument, padded, withDigest } from './snapshots/format.ts';
+import { createObject } from './documents.ts';
+import { decodeSigned, encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
+import { listed, type Repository, readObject } from './repository.ts';
 
 /** How long a cluster's backups are kept. A value is absent until a command has set it. */
 export const retentionPolicySchema = z.object({

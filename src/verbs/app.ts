@@ -1,5 +1,5 @@
 import type { CommandTable, Endpoints, Servers } from '../cli/app.ts';
-import type { AnyConfig } from '../engines/config/config.ts';
+import type { AnyConfig } from '../config/config.ts';
 import type { Connection, RestateConnection } from '../engines/connection.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';

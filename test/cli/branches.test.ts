@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import { openFileRepository } from '../../src/repository/file.ts';
+import { openFileRepository } from '../../src/repository/backends/file.ts';
 import { runMain, validated } from '../support/inProcess.ts';
 import { SampleArchive } from '../support/restate/sampleArchive.ts';
 import { addBranch } from '../support/restate/sampleBranches.ts';

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { readKeys } from '../../src/engines/signing.ts';
-import { openFileRepository } from '../../src/repository/file.ts';
-import { listLineage, writeOrigin } from '../../src/repository/restateBases/origins.ts';
-import { SignedRepository } from '../../src/repository/signed/SignedRepository.ts';
+import { openFileRepository } from '../../src/repository/backends/file.ts';
+import { listLineage, writeOrigin } from '../../src/repository/restate/bases/origins.ts';
+import { SignedRepository } from '../../src/repository/signed/signedRepository.ts';
 import { runMain } from '../support/inProcess.ts';
 
 /** Cluster 3 was restored from cluster 2, and cluster 2 from cluster 1. Cluster 9 is unrelated. */

@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { PlaceReport } from '../../src/verbs/place/members.ts';
+import type { PlaceReport } from '../../src/core/placement/members.ts';
 import { CliSandbox } from '../support/cli.ts';
 import { runMain } from '../support/inProcess.ts';
 import { describeWith } from '../support/programs.ts';

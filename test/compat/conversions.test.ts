@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { upgradeDamageLists } from '../../src/compat/formats/logServer.ts';
-import { upgradePlan, upgradeStepResult } from '../../src/compat/formats/plans.ts';
-import { upgradePlaybook } from '../../src/compat/formats/playbooks.ts';
+import { upgradePlaybook } from '../../src/guide/earlierPlaybooks.ts';
+import { upgradeDamageLists } from '../../src/log/wire/earlierReplies.ts';
+import { upgradePlan, upgradeStepResult } from '../../src/plans/earlierPlans.ts';
 
 /** Cases that the recorded fixtures do not contain. */
 

@@ -1,7 +1,7 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { decodePlanFile } from '../../src/verbs/runs/savedPlans.ts';
+import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
 import { runMain } from '../support/inProcess.ts';
 import type { Operator } from './support/build.ts';
 import { openFixture, RELEASES, readRecord, startFixture } from './support/fixtures.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { sha256 } from '../../src/core/canonical.ts';
-import { type BackendOptions, openBackend } from '../../src/repository/backends.ts';
+import { type BackendOptions, openBackend } from '../../src/repository/backends/schemes.ts';
 import { runCli } from '../support/cli.ts';
 import { type CloudService, type Fault, useEnvironment, withFaults } from '../support/cloud/service.ts';
 import { collect } from '../support/snapshots.ts';

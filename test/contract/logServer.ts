@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { storeId as newStoreId } from '../../src/core/ids.ts';
-import type { LogServer } from '../../src/log/LogServer.ts';
+import type { LogServer } from '../../src/log/logServer.ts';
 import { controlContract, fenceContract, laterCopyContract } from './logServerControl.ts';
 import { dataContract } from './logServerData.ts';
 import { sequencerContract } from './logServerSequencer.ts';

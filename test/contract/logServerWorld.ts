@@ -4,7 +4,7 @@ import { crc32c } from '../../src/core/codec/common.ts';
 import type { Descriptor } from '../../src/core/descriptor.ts';
 import { FIRST_GENERATION, type Generation } from '../../src/core/generation.ts';
 import { clusterId, logId, logletId, type Position, recoveryId } from '../../src/core/ids.ts';
-import type { Answer, InventoryItem, LogServer, SealedLoglet } from '../../src/log/LogServer.ts';
+import type { Answer, InventoryItem, LogServer, SealedLoglet } from '../../src/log/logServer.ts';
 import { systemRandom } from '../../src/system/machine.ts';
 
 /** The servers that a driver must provide to run the LogServer contract tests. */

@@ -2,7 +2,7 @@ import { lastSegment } from '../../src/core/chain.ts';
 import { backupData } from '../../src/engines/native/backupData.ts';
 import type { SuccessorRequest } from '../../src/log/client/reconfigure/provision.ts';
 import { openLoglet } from '../../src/log/loglets/kinds.ts';
-import { LogArchive } from '../../src/repository/data/LogArchive.ts';
+import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { LOG, payloads, TestCluster } from '../support/cluster.ts';
 import { startWithEnsemble } from '../support/ensemble.ts';
 import { operationsOn } from '../support/recovery.ts';

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Chain, type ChainIdentity, identityOf } from '../../src/core/chain.ts';
 import { logId } from '../../src/core/ids.ts';
-import type { MetaStore } from '../../src/log/MetaStore.ts';
+import type { MetaStore } from '../../src/log/metaStore.ts';
 import { aChain, chainVersions, extended } from '../support/chains.ts';
 import { collect } from '../support/snapshots.ts';
 
@@ -15,7 +15,7 @@ export interface MetaStoreUnderTest {
 
 const LOG = logId('1');
 
-/** The contract tests that every MetaStore must pass (src/log/MetaStore.ts). */
+/** The contract tests that every MetaStore must pass (src/log/metaStore.ts). */
 export function metaStoreContract(name: string, start: () => Promise<MetaStoreUnderTest>): void {
   describe(`MetaStore contract: ${name}`, () => {
     let subject: MetaStoreUnderTest;

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { Repository } from '../../src/repository/Repository.ts';
+import type { Repository } from '../../src/repository/repository.ts';
 import { collect } from '../support/snapshots.ts';
 
 /** A new, empty repository, and a way to open more clients of it. */
@@ -12,7 +12,7 @@ export interface RepositoryUnderTest {
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** The contract tests that every Repository must pass (src/repository/Repository.ts). */
+/** The contract tests that every Repository must pass (src/repository/repository.ts). */
 export function repositoryContract(name: string, start: () => Promise<RepositoryUnderTest>): void {
   describe(`Repository contract: ${name}`, () => {
     let subject: RepositoryUnderTest;

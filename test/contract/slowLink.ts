@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sha256 } from '../../src/core/canonical.ts';
-import { type BackendOptions, openBackend } from '../../src/repository/backends.ts';
+import { type BackendOptions, openBackend } from '../../src/repository/backends/schemes.ts';
 import { type Fault, withFaults } from '../support/cloud/service.ts';
 import { holdTimeOuts, LONG_MS } from '../support/timeOuts.ts';
 

@@ -1,4 +1,4 @@
-import { draftRestoreCluster, type Selection } from '../../src/verbs/restore/repository/plan.ts';
+import { draftRestoreCluster, type Selection } from '../../src/verbs/restore/restate/repository/plan.ts';
 
 /** The statements of a plan that excuse a result. Each is looked up in the text that the operator reads. */
 

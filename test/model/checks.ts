@@ -1,8 +1,8 @@
 import { DrError } from '../../src/core/errors.ts';
 import { describeArchive } from '../../src/engines/restate/archive/summary.ts';
-import { RecordArchive } from '../../src/repository/restateRecords/RecordArchive.ts';
-import type { RestorableRange } from '../../src/repository/restateRecords/restorable.ts';
-import { verifyArchive } from '../../src/repository/restateRecords/verify.ts';
+import { RecordArchive } from '../../src/repository/restate/records/recordArchive.ts';
+import type { RestorableRange } from '../../src/repository/restate/records/restorable.ts';
+import { verifyArchive } from '../../src/repository/restate/records/verify.ts';
 import { MAX_SKEW_MS } from '../../src/system/ports.ts';
 import { checkRestore, slack } from './oracle.ts';
 import type { Follower } from './processes.ts';

@@ -1,5 +1,5 @@
 import { DrError } from '../../src/core/errors.ts';
-import { writeOrigin } from '../../src/repository/restateBases/origins.ts';
+import { writeOrigin } from '../../src/repository/restate/bases/origins.ts';
 import { MemoryRepository } from '../support/memory/repository.ts';
 import { keysWith } from '../support/restateRecords.ts';
 import { drawMoment } from './checks.ts';

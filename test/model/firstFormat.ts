@@ -1,14 +1,14 @@
 import type { Progress } from '../../src/core/restate/history.ts';
-import type { Repository } from '../../src/repository/Repository.ts';
-import { decodeBase } from '../../src/repository/restateBases/format.ts';
+import { encodeDocument, withDigest } from '../../src/repository/native/snapshots/format.ts';
+import type { Repository } from '../../src/repository/repository.ts';
+import { decodeBase } from '../../src/repository/restate/bases/format.ts';
 import {
   encodeCheckpoint,
   encodeRecordObject,
   readCheckpoint,
   readRecordObject,
-} from '../../src/repository/restateRecords/format.ts';
-import { HistoryKeys, parseNumberedKey } from '../../src/repository/restateRecords/keys.ts';
-import { encodeDocument, withDigest } from '../../src/repository/snapshots/format.ts';
+} from '../../src/repository/restate/records/format.ts';
+import { HistoryKeys, parseNumberedKey } from '../../src/repository/restate/records/keys.ts';
 import { keysWith } from '../support/restateRecords.ts';
 
 function withoutEpoch<T extends Progress>({ clockEpoch: _epoch, formerUntil: _former, ...rest }: T) {

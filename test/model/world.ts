@@ -1,7 +1,7 @@
 import type { RestateConnection } from '../../src/engines/connection.ts';
-import type { RestateCluster } from '../../src/engines/restate/Cluster.ts';
-import type { Repository } from '../../src/repository/Repository.ts';
-import { SetBackups } from '../../src/repository/registerSets.ts';
+import type { RestateCluster } from '../../src/engines/restate/cluster.ts';
+import type { Repository } from '../../src/repository/repository.ts';
+import { SetBackups } from '../../src/repository/restate/registerSets.ts';
 import { silentReporter, withMethods } from '../../src/system/ports.ts';
 import { Rng, ulidAt, uuidFrom } from '../simulation/sim/rng.ts';
 import { MemoryRepository } from '../support/memory/repository.ts';

@@ -4,7 +4,7 @@ import { coverageOf, type DataObject, type Span, within, without } from '../../s
 import { sha256 } from '../../src/core/canonical.ts';
 import { crc32c } from '../../src/core/codec/common.ts';
 import { logId, logletId } from '../../src/core/ids.ts';
-import { decodeDataObject, encodeDataObject } from '../../src/repository/data/format.ts';
+import { decodeDataObject, encodeDataObject } from '../../src/repository/native/data/format.ts';
 import { CLUSTER } from '../support/chains.ts';
 
 const spans: fc.Arbitrary<Span> = fc

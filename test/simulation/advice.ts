@@ -2,7 +2,7 @@ import { toJson } from '../../src/core/codec/common.ts';
 import type { NextCommand } from '../../src/core/commandLine.ts';
 import { compareMoments } from '../../src/core/generation.ts';
 import type { LogId, Position } from '../../src/core/ids.ts';
-import type { ChainCache } from '../../src/log/MetaStore.ts';
+import type { ChainCache } from '../../src/log/metaStore.ts';
 import { assess } from '../../src/verbs/assess/native/assess.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
 import type { World } from './sim/world.ts';

@@ -3,7 +3,7 @@ import type { LogId, ServerId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { observe } from '../../src/engines/native/observe.ts';
-import type { ChainCache } from '../../src/log/MetaStore.ts';
+import type { ChainCache } from '../../src/log/metaStore.ts';
 import { createJournal, type Journal, type JournalRecord } from '../../src/plans/runs/journal.ts';
 import { applyAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
 import { observeAdmit } from '../../src/verbs/admit/observe.ts';

@@ -3,7 +3,7 @@ import { DrError, isPortError, type PortError } from '../../src/core/errors.ts';
 import { type LogId, type LogletId, recoveryId } from '../../src/core/ids.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe.ts';
-import type { ChainCache } from '../../src/log/MetaStore.ts';
+import type { ChainCache } from '../../src/log/metaStore.ts';
 import { createJournal, type JournalRecord } from '../../src/plans/runs/journal.ts';
 import { applyRebuild, planRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
 import {

@@ -1,6 +1,6 @@
 import { lastSegment } from '../../src/core/chain.ts';
 import type { LogId, ServerId } from '../../src/core/ids.ts';
-import type { VirtualLog } from '../../src/log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { start } from './faults.ts';
 import type { Rng } from './sim/rng.ts';
 import type { SimProcess } from './sim/simProcess.ts';

@@ -1,6 +1,6 @@
 import { acceptedLogs } from '../../src/cli/options.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import type { ChainCache } from '../../src/log/MetaStore.ts';
+import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/plans/runs/journal.ts';
 import { logsThatNeed } from '../../src/plans/severalLogs/flow.ts';
 import { backupNow } from '../../src/verbs/backup/command.ts';

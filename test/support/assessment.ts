@@ -1,6 +1,6 @@
-import { withNext } from '../../src/cli/text.ts';
 import { nextCommand } from '../../src/core/commandLine.ts';
 import { logId } from '../../src/core/ids.ts';
+import { withNext } from '../../src/core/text.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
 import { assessText, nextAfterAssess } from '../../src/verbs/assess/text.ts';
 

@@ -12,11 +12,11 @@ import {
   serverId,
 } from '../../src/core/ids.ts';
 import type { LogletPolicy, LogSnapshots } from '../../src/log/client/context.ts';
-import { VirtualLog, type VirtualLogOptions } from '../../src/log/client/VirtualLog.ts';
-import type { LogServer } from '../../src/log/LogServer.ts';
-import type { Repository } from '../../src/repository/Repository.ts';
-import { ensureRepositoryIdentity } from '../../src/repository/snapshots/identity.ts';
-import { Snapshots } from '../../src/repository/snapshots/Snapshots.ts';
+import { VirtualLog, type VirtualLogOptions } from '../../src/log/client/virtualLog.ts';
+import type { LogServer } from '../../src/log/logServer.ts';
+import { ensureRepositoryIdentity } from '../../src/repository/identity.ts';
+import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
+import type { Repository } from '../../src/repository/repository.ts';
 import type { Reporter } from '../../src/system/ports.ts';
 import { MemoryLogServer } from './memory/logServer.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';

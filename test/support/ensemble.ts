@@ -3,9 +3,9 @@ import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../src/core/ensemble.
 import { FIRST_GENERATION } from '../../src/core/generation.ts';
 import { type ServerId, serverId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
-import type { VirtualLog } from '../../src/log/client/VirtualLog.ts';
-import type { LogServer } from '../../src/log/LogServer.ts';
-import { ZooKeeperStore } from '../../src/log/zookeeper/store/ZooKeeperStore.ts';
+import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
+import type { LogServer } from '../../src/log/logServer.ts';
+import { ZooKeeperStore } from '../../src/log/zookeeper/store/zooKeeperStore.ts';
 import { TestCluster, type World } from './cluster.ts';
 import { MemoryZooKeeper } from './memory/zookeeper.ts';
 import { operationsOn } from './recovery.ts';

@@ -1,7 +1,7 @@
 import { lastSegment } from '../../src/core/chain.ts';
 import { backupData } from '../../src/engines/native/backupData.ts';
 import type { SuccessorRequest } from '../../src/log/client/reconfigure/provision.ts';
-import { LogArchive } from '../../src/repository/data/LogArchive.ts';
+import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { LOG, payloads, type World } from './cluster.ts';
 import { startWithEnsemble } from './ensemble.ts';
 

@@ -3,7 +3,7 @@ import { cp, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { parse, stringify } from 'yaml';
 import { clusterId, logId } from '../../src/core/ids.ts';
-import type { MetaStore } from '../../src/log/MetaStore.ts';
+import type { MetaStore } from '../../src/log/metaStore.ts';
 import { openFileMetaStore } from '../../src/log/metastore/file.ts';
 import type { CliSandbox } from './cli.ts';
 import { Etcd } from './etcd.ts';

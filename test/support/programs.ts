@@ -2,7 +2,7 @@ import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe } from 'vitest';
-import { findZooKeeper } from '../../src/engines/zookeeper/server.ts';
+import { findZooKeeper } from '../../src/engines/metastore/zookeeper/server.ts';
 import { findRemotePrograms } from './remote/processes.ts';
 import { findGateway } from './s3/packages.ts';
 

@@ -4,14 +4,14 @@ import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import { memoryJournal } from '../../src/plans/runs/journal.ts';
-import type { LogArchive } from '../../src/repository/data/LogArchive.ts';
+import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { applyAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
 import { observeAdmit } from '../../src/verbs/admit/observe.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../src/verbs/repair/native/schema.ts';
-import { applyRestore } from '../../src/verbs/restore/log/apply.ts';
-import { observeAndPlan } from '../../src/verbs/restore/log/observe.ts';
-import { decodePlanFile } from '../../src/verbs/runs/savedPlans.ts';
+import { applyRestore } from '../../src/verbs/restore/native/log/apply.ts';
+import { observeAndPlan } from '../../src/verbs/restore/native/log/observe.ts';
+import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
 import type { TestCluster } from './cluster.ts';
 import { LOG } from './cluster.ts';
 

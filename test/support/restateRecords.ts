@@ -1,8 +1,8 @@
 import { type ArchivedRecord, findExtent, type History } from '../../src/core/restate/history.ts';
-import type { Repository } from '../../src/repository/Repository.ts';
-import type { HistoryReader } from '../../src/repository/restateRecords/HistoryReader.ts';
-import type { HistoryWriter } from '../../src/repository/restateRecords/HistoryWriter.ts';
-import { encodeRun } from '../../src/repository/restateRecords/runs.ts';
+import type { Repository } from '../../src/repository/repository.ts';
+import type { HistoryReader } from '../../src/repository/restate/records/historyReader.ts';
+import type { HistoryWriter } from '../../src/repository/restate/records/historyWriter.ts';
+import { encodeRun } from '../../src/repository/restate/records/runs.ts';
 
 /** A record that was created `lsn` milliseconds after 1970. */
 export function sampleRecord(logId: number, lsn: bigint): ArchivedRecord {

@@ -7,7 +7,7 @@ import { type PlaybookEvent, Progress } from '../../src/guide/progress.ts';
 import { type Ended, walk } from '../../src/guide/session.ts';
 import type { GuidedReply } from '../../src/system/ports.ts';
 import type { Assessment } from '../../src/verbs/assess/result.ts';
-import type { AnyPlan } from '../../src/verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../../src/verbs/savedPlans.ts';
 
 /** Returns an assessment of one log on three servers, with these findings. */
 export function seen(

@@ -9,7 +9,7 @@ import {
   prepareZooKeeperServer,
   type ServerOptions,
   type ZooKeeperPorts,
-} from '../../src/engines/zookeeper/server.ts';
+} from '../../src/engines/metastore/zookeeper/server.ts';
 import { readServerStatus } from '../../src/log/zookeeper/serverStatus.ts';
 import { type SessionOptions, ZooKeeperSession } from '../../src/log/zookeeper/session.ts';
 import { freePorts } from '../../src/system/network.ts';

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { openBackend } from '../../src/repository/backends.ts';
+import { openBackend } from '../../src/repository/backends/schemes.ts';
 
 test('the scheme selects the backend in any letter case', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-backends-'));

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import type { Ora } from 'ora';
 import { toJson, toJsonPieces } from '../../core/codec/common.ts';
+import { type Advice, withNext } from '../../core/text.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Output } from '../app.ts';
-import { type Advice, withNext } from '../text.ts';
 import { fitted, marked, paint, type Terminal, textTable, widthOf } from './terminal.ts';
 
 /** Serializes a JSON document and adds its schema version. */

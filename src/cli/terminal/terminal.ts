@@ -1,8 +1,8 @@
 import type { Readable, Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import Table from 'cli-table3';
+import { wrapped } from '../../core/text.ts';
 import type { Environment } from '../configFile.ts';
-import { wrapped } from '../text.ts';
 
 /** The capabilities of a terminal or other output stream. They are determined once, from the arguments of `main`. */
 export interface Terminal {

@@ -1,7 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
-import { durationText, momentText } from '../../cli/text.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { durationText, momentText } from '../../core/text.ts';
 import { list, report, section, table } from '../../guide/report.ts';
 import type { App } from '../../verbs/app.ts';
 import { renderPage } from '../html.ts';

@@ -1,4 +1,4 @@
-import { durationText } from '../../cli/text.ts';
+import { durationText } from '../../core/text.ts';
 import type { DrillResult } from '../../lab/drill/result.ts';
 import { type Captured, capture, type Wrapper } from '../wrapper.ts';
 import { completeRecord } from './records.ts';

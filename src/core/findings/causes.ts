@@ -4,6 +4,7 @@ import { commandOn, type NextCommand } from '../commandLine.ts';
 import { grouped } from '../compare.ts';
 import { listed, logsText } from '../logNames.ts';
 import { EXPLAINED, type Finding, type FindingCode } from './finding.ts';
+import { severityOf } from './findings.ts';
 
 /** A finding about one log or server, in the form in which it is reported. */
 export const findingSchema = z.object({
@@ -89,4 +90,19 @@ function commandForAll(group: readonly Reported[]): NextCommand | null {
 export function commandFor(finding: Finding): NextCommand | null {
   const next = finding.next === undefined ? EXPLAINED[finding.code].next : finding.next;
   return typeof next === 'function' ? next(finding) : (next ?? null);
+}
+
+export function reportFinding(finding: Finding): ReportedFinding {
+  const { code, message, logId, logletId, serverIds, sides } = finding;
+  return {
+    severity: severityOf(finding),
+    code,
+    message,
+    playbook: finding.playbook ?? EXPLAINED[code].playbook ?? null,
+    next: commandFor(finding),
+    ...(logId !== undefined && { logId }),
+    ...(logletId !== undefined && { logletId }),
+    ...(serverIds !== undefined && { servers: serverIds }),
+    ...(sides !== undefined && { sides }),
+  };
 }

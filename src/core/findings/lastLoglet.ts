@@ -1,8 +1,9 @@
+import { largest } from '../compare.ts';
 import type { Descriptor } from '../descriptor.ts';
 import { type Durability, zoneOf } from '../durability.ts';
 import { ENSEMBLE_LOCATION } from '../ensemble.ts';
 import { type Copy, isRunningUnseen, type ObservedServer } from '../evidence.ts';
-import type { LogletId, ServerId } from '../ids.ts';
+import type { LogletId, Position, ServerId } from '../ids.ts';
 import {
   containsCommitQuorum,
   isSealQuorum,
@@ -13,6 +14,7 @@ import {
 } from '../quorum.ts';
 import { liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
+import { committedLowerBound, tailAnswer } from '../tail.ts';
 
 /** The value of a log's `taking` if nothing shows whether it takes appends. */
 export const NOT_EXAMINED = 'not examined';
@@ -175,4 +177,15 @@ export function marginIn(
       : [],
     zones: sealable ? zones.filter((zone) => isFatal((member) => zoneOf(member.location) === zone)) : [],
   };
+}
+
+/** Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged. */
+export function lowerBound({ info, live }: LastLoglet): Position {
+  const answers = live.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const { durability } = info;
+  const onQuorum =
+    durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers);
+  const bound = answers.map((answer) => answer.knownCommitted).reduce(largest, onQuorum);
+  const end = info.segment?.loss?.from;
+  return end !== undefined && end < bound ? end : bound;
 }

@@ -1,9 +1,9 @@
 import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
 import type { Chain, Entry } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
-import type { Loglet } from '../../log/loglets/Loglet.ts';
-import { entryBytes } from '../../repository/data/format.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { Loglet } from '../../log/loglets/loglet.ts';
+import { entryBytes } from '../../repository/native/data/format.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { TaskPool } from '../../system/concurrency.ts';
 import type { Cluster } from './cluster.ts';
 import { compareWithBackup } from './compareBackup.ts';

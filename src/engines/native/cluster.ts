@@ -7,10 +7,10 @@ import { askAll } from '../../log/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
 import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/client/context.ts';
 import { assertOurs, type CreateLogRequest } from '../../log/client/createLog.ts';
-import type { LogServer } from '../../log/LogServer.ts';
-import type { ChainCache, MetaStore } from '../../log/MetaStore.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
+import type { LogServer } from '../../log/logServer.ts';
+import type { ChainCache, MetaStore } from '../../log/metaStore.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
 

@@ -9,7 +9,7 @@ import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
 import type { LogId, LogletId, Position, StoreId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { askAll } from '../../log/askAll.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import type { Cluster } from './cluster.ts';
 import { findDifferences } from './compareBackup.ts';
 import { classifyAccessFailure } from './inventories.ts';

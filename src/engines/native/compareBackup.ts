@@ -8,7 +8,7 @@ import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { type DisplacedEntries, findRolledBackTail } from '../../core/rollback.ts';
 import { tailAnswer } from '../../core/tail.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Cluster } from './cluster.ts';
 import { readSpan } from './readSpan.ts';

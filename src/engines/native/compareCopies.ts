@@ -4,7 +4,7 @@ import { crc32c } from '../../core/codec/common.ts';
 import { largest, omitUndefined, smallest } from '../../core/compare.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
-import type { LogServer } from '../../log/LogServer.ts';
+import type { LogServer } from '../../log/logServer.ts';
 
 /** The number of positions that are compared at a time. One digest for each position of each copy is held in memory. */
 const WINDOW = 1_024n;

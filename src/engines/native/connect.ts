@@ -1,4 +1,7 @@
 import { join, resolve } from 'node:path';
+import type { Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
+import { METASTORE_FORMS, metaStoreAt } from '../../config/normalize.ts';
+import { describeValue } from '../../config/problems.ts';
 import type { SnapshotPolicy } from '../../core/chain.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { ensembleRule } from '../../core/durability.ts';
@@ -7,19 +10,16 @@ import { causeOf, DrError, isPortError, type PortError, reasonOf } from '../../c
 import type { ServerId } from '../../core/ids.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
 import type { Credentials } from '../../log/http/connection.ts';
-import type { LogServer } from '../../log/LogServer.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { LogServer } from '../../log/logServer.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import { cacheOfCluster, evidenceOfCluster, ofCluster } from '../../log/metastore/sameCluster.ts';
-import { type BackendOptions, openBackend } from '../../repository/backends.ts';
-import { LogArchive } from '../../repository/data/LogArchive.ts';
-import type { Repository } from '../../repository/Repository.ts';
+import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
+import { repositoryIdentity } from '../../repository/identity.ts';
+import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
+import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
-import { repositoryIdentity } from '../../repository/snapshots/identity.ts';
-import { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import type { Clock, Prompter, Random, Reporter } from '../../system/ports.ts';
-import type { Config, RepositoryConfig, RestateConfig } from '../config/config.ts';
-import { METASTORE_FORMS, metaStoreAt } from '../config/normalize.ts';
-import { describeValue } from '../config/problems.ts';
 import type { Connection } from '../connection.ts';
 import { credentialsNow } from '../credentials.ts';
 import { from, openedFrom } from '../origin.ts';
@@ -164,7 +164,7 @@ async function metaStoreDriver(
       return openEtcd(metaStore, { clusterId: cluster.id, requestTimeoutMs });
     }
     case 'zookeeper': {
-      const { openZooKeeperMetaStore } = await import('../zookeeper/connect.ts');
+      const { openZooKeeperMetaStore } = await import('../metastore/zookeeper/connect.ts');
       return openZooKeeperMetaStore(metaStore, { clusterId: cluster.id, timeoutMs: requestTimeoutMs });
     }
   }

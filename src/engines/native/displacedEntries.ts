@@ -6,7 +6,7 @@ import { ignorePortError } from '../../core/errors.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
 import type { Holding } from '../../core/reconstruct/holdings.ts';
 import type { DisplacedEntries } from '../../core/rollback.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Cluster } from './cluster.ts';
 import { compareWithBackup, type Difference } from './compareBackup.ts';
 

@@ -4,7 +4,7 @@ import { showsUnsealed } from '../../log/client/finality.ts';
 import { replaceChain } from '../../log/client/reconfigure/install.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../log/loglets/kinds.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
 /**

@@ -9,11 +9,11 @@ import type {
 } from '../../core/evidence.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from '../../core/logletState.ts';
-import type { InventoryItem } from '../../log/LogServer.ts';
-import type { RepositoryGuarantees } from '../../repository/Repository.ts';
-import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
-import { describeRef } from '../../repository/snapshots/read.ts';
-import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
+import type { InventoryItem } from '../../log/logServer.ts';
+import type { SnapshotDocument } from '../../repository/native/snapshots/format.ts';
+import { describeRef } from '../../repository/native/snapshots/read.ts';
+import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
+import type { RepositoryGuarantees } from '../../repository/repository.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { Cluster } from './cluster.ts';

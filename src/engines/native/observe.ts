@@ -12,8 +12,8 @@ import type {
 } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
-import type { InventoryItem } from '../../log/LogServer.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { InventoryItem } from '../../log/logServer.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import { readBackedUp } from './backedUp.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';

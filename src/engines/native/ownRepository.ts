@@ -2,8 +2,8 @@ import type { SnapshotPolicy } from '../../core/chain.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
-import { wrongRepository } from '../../repository/snapshots/read.ts';
-import type { Snapshots } from '../../repository/snapshots/Snapshots.ts';
+import { wrongRepository } from '../../repository/native/snapshots/read.ts';
+import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory } from './inventories.ts';
 

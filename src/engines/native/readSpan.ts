@@ -1,7 +1,7 @@
 import type { Span } from '../../core/archive.ts';
 import type { Entry } from '../../core/chain.ts';
 import type { Reply } from '../../log/askAll.ts';
-import type { Loglet } from '../../log/loglets/Loglet.ts';
+import type { Loglet } from '../../log/loglets/loglet.ts';
 
 /** A span whose first entry no server returns. */
 export interface Unread extends Span {

@@ -3,10 +3,10 @@ import { sha256 } from '../../core/canonical.ts';
 import { type Chain, type Entry, findSegment, type Segment } from '../../core/chain.ts';
 import type { LogId } from '../../core/ids.ts';
 import { openLoglet } from '../../log/loglets/kinds.ts';
-import { type BrokenManifest, DataCheck } from '../../repository/checks/DataCheck.ts';
-import { hideObjects, KnownDamage } from '../../repository/checks/KnownDamage.ts';
-import { encodeDataObject, objectKey } from '../../repository/data/format.ts';
-import { LogArchive } from '../../repository/data/LogArchive.ts';
+import { type BrokenManifest, DataCheck } from '../../repository/checks/dataCheck.ts';
+import { hideObjects, KnownDamage } from '../../repository/checks/knownDamage.ts';
+import { encodeDataObject, objectKey } from '../../repository/native/data/format.ts';
+import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { DataBackupDeps } from './backupData.ts';
 import { readRegisters } from './cluster.ts';
 

@@ -3,14 +3,14 @@ import { type Chain, type RegisterState, registerState, rewrittenSegments } from
 import { attempt, isPortError } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import type { DataManifest, NamedData } from '../../repository/data/format.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repository/snapshots/format.ts';
+import type { DataManifest, NamedData } from '../../repository/native/data/format.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repository/native/snapshots/format.ts';
 
 import { Semaphore } from '../../system/concurrency.ts';
 import { type BackupDeps, formatId, mapLogs } from '../backups.ts';
 import { archiveReportSchema } from '../restate/archive/summary.ts';
-import { branchReportSchema } from '../restate/branchReport.ts';
+import { branchReportSchema } from '../restate/backup/branchReport.ts';
 
 import { neededByPoints } from '../restorePoints.ts';
 import { sourceReportSchema } from './sourceReport.ts';

@@ -1,22 +1,22 @@
+import type { RestateConfig } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
-import type { RegisterStore } from '../../log/RegisterStore.ts';
-import type { RestateConfig } from '../config/config.ts';
+import type { RegisterStore } from '../../log/registerStore.ts';
 import type { RestateConnection } from '../connection.ts';
 import { credentialsIn, etcdOptions } from '../credentials.ts';
 import { type Context, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { from } from '../origin.ts';
-import type { NodeControl, RestateCluster } from './Cluster.ts';
-import { DriverNodeControl } from './drivers/DriverNodeControl.ts';
-import { openPlatform, type Platform } from './drivers/open.ts';
+import { BackupsWithConfig } from './backup/savedConfig.ts';
+import type { NodeControl, RestateCluster } from './cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
-import { LocalNodeControl } from './local.ts';
-import { GrpcNodeProbe } from './nodeProbe.ts';
-import { EvidenceNodeWatch } from './nodeWatch.ts';
-import { defaultDataDir } from './printedCommands.ts';
-import { OperatorNodeControl } from './processControl.ts';
+import { DriverNodeControl } from './nodes/drivers/driverNodeControl.ts';
+import { openPlatform, type Platform } from './nodes/drivers/open.ts';
+import { LocalNodeControl } from './nodes/local.ts';
+import { defaultDataDir } from './nodes/printedCommands.ts';
+import { OperatorNodeControl } from './nodes/processControl.ts';
+import { GrpcNodeProbe } from './observe/nodeProbe.ts';
+import { EvidenceNodeWatch } from './observe/nodeWatch.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
-import { BackupsWithConfig } from './savedConfig.ts';
 
 /** Creates the drivers for a Restate cluster. This module is loaded only if the configuration names such a cluster. */
 export async function connectRestate(

@@ -1,3 +1,4 @@
+import { normalAddress } from '../../config/restateAddresses.ts';
 import { PortError } from '../../core/errors.ts';
 import type { RegisterValue } from '../../core/registerSet.ts';
 import type {
@@ -13,32 +14,14 @@ import type {
 } from '../../core/restate/evidence.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import { CHAINS } from '../../core/restate/values.ts';
-import type { RegisterStore } from '../../log/RegisterStore.ts';
+import type { RegisterStore } from '../../log/registerStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { withMethods } from '../../system/ports.ts';
-import { normalAddress } from './addresses.ts';
-import { adminAddresses, checkAdmins, queryAdmin } from './adminApi.ts';
-import { BuiltinStore } from './builtinStore.ts';
-import type { AdminStatus, ExtendRequest, RestateCluster } from './Cluster.ts';
-import { RestateClient, type RestateClientOptions } from './client.ts';
-import { askAsClient, type ClientView } from './clientView.ts';
-import { Fabric } from './fabric/fabric.ts';
-import { formatReplication } from './format/flexbuffers.ts';
-import { findSignsOfLife, type LivenessDeps } from './liveness.ts';
-import { readCopy, readDigest } from './logServerCalls.ts';
-import { NodeRegisters } from './nodeRegisters.ts';
-import {
-  addressesIn,
-  askDefaultFeatures,
-  askFirstAble,
-  observeNode,
-  onceEach,
-  readIdent,
-  withoutFormerAddresses,
-} from './nodes.ts';
-import { provisionWithoutPartitions } from './provision.ts';
-import { readCapabilities } from './revive/requirements.ts';
+import { adminAddresses, checkAdmins, queryAdmin } from './client/adminApi.ts';
+import { RestateClient, type RestateClientOptions } from './client/client.ts';
+import { Fabric } from './client/fabric/fabric.ts';
+import { readCopy, readDigest } from './client/logServerCalls.ts';
 import {
   askTables,
   listAliveNodes,
@@ -50,7 +33,24 @@ import {
   readSequencers,
   snapshotDestinations,
   snapshotRepository,
-} from './sql.ts';
+} from './client/sql.ts';
+import type { AdminStatus, ExtendRequest, RestateCluster } from './cluster.ts';
+import { formatReplication } from './format/flexbuffers.ts';
+import { provisionWithoutPartitions } from './nodes/provision.ts';
+import { findSignsOfLife, type LivenessDeps } from './observe/liveness.ts';
+import {
+  addressesIn,
+  askDefaultFeatures,
+  askFirstAble,
+  observeNode,
+  onceEach,
+  readIdent,
+  withoutFormerAddresses,
+} from './observe/nodes.ts';
+import { BuiltinStore } from './registers/builtinStore.ts';
+import { askAsClient, type ClientView } from './registers/clientView.ts';
+import { NodeRegisters } from './registers/nodeRegisters.ts';
+import { readCapabilities } from './restore/requirements.ts';
 
 interface RestateClusterOptions extends RestateClientOptions {
   readonly addresses: readonly string[];

@@ -1,7 +1,7 @@
 import type { Playbook } from '../../guide/format.ts';
 import { playbookEventSchema } from '../../guide/progress.ts';
 import type { JournalRecord } from '../../plans/runs/journal.ts';
-import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import { detect, findOperator, recover } from './recovery.ts';
 import type { DrillResult } from './result.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';

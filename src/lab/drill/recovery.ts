@@ -11,7 +11,7 @@ import type { JournalRecord } from '../../plans/runs/journal.ts';
 import { silentReporter } from '../../system/ports.ts';
 import type { App } from '../../verbs/app.ts';
 import type { Assessment } from '../../verbs/assess/result.ts';
-import { type AnyPlan, decodePlanFile } from '../../verbs/runs/savedPlans.ts';
+import { type AnyPlan, decodePlanFile } from '../../verbs/savedPlans.ts';
 import { paths } from '../sandbox/layout.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 

@@ -1,6 +1,6 @@
 import { DrError, isPortError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
-import type { RestateCluster } from '../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';

@@ -1,6 +1,6 @@
 import type { LogId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
-import type { RestateCluster } from '../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { CliRunner } from '../../guide/commandRunner.ts';
 import type { Playbook } from '../../guide/format.ts';
 import type { App } from '../../verbs/app.ts';

@@ -61,7 +61,7 @@ export async function missingFor(scenario: AnyScenario): Promise<string | null> 
 }
 
 export async function restateProgram(): Promise<string> {
-  const { serverProgram } = await import('../../engines/restate/local.ts');
+  const { serverProgram } = await import('../../engines/restate/nodes/local.ts');
   return await serverProgram();
 }
 

@@ -3,7 +3,7 @@ import { assertNever } from '../../core/errors.ts';
 import { type Interval, isWithin } from '../../core/evidence.ts';
 import type { LogId, Position } from '../../core/ids.ts';
 import { isLossAccepted } from '../../plans/consent.ts';
-import type { AnyPlan } from '../../verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
 /** What the plans of a recovery claimed about the data. It is `proven` if no risk had to be accepted. */

@@ -4,7 +4,7 @@ import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { AppendResult } from '../../log/client/appendQueue.ts';
-import type { VirtualLog } from '../../log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../log/client/virtualLog.ts';
 import { orDiskError } from '../../system/files.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
 import { countAcknowledged } from '../../verbs/log/appendLines.ts';

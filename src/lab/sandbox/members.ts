@@ -1,8 +1,8 @@
 import { attempt, isPortError } from '../../core/errors.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/connection.ts';
-import type { LogServer } from '../../log/LogServer.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { LogServer } from '../../log/logServer.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import { exists } from '../../system/durableFile.ts';
 import type { App } from '../../verbs/app.ts';
 import { startEtcdMember } from './etcd.ts';

@@ -7,7 +7,7 @@ import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
 import { openLog } from '../../engines/connection.ts';
-import { findZooKeeper } from '../../engines/zookeeper/server.ts';
+import { findZooKeeper } from '../../engines/metastore/zookeeper/server.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { exists, makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';

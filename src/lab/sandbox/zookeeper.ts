@@ -1,4 +1,4 @@
-import { findZooKeeper, prepareZooKeeperServer } from '../../engines/zookeeper/server.ts';
+import { findZooKeeper, prepareZooKeeperServer } from '../../engines/metastore/zookeeper/server.ts';
 import { formatZooKeeperUrl } from '../../log/zookeeper/address.ts';
 import { readServerStatus } from '../../log/zookeeper/serverStatus.ts';
 import { ZooKeeperSession } from '../../log/zookeeper/session.ts';

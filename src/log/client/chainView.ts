@@ -5,10 +5,10 @@ import { compareGenerations, compareMoments, describeGeneration } from '../../co
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState } from '../../core/logletState.ts';
 import type { Reporter } from '../../system/ports.ts';
-import type { LogServer } from '../LogServer.ts';
 import { storesOf } from '../loglets/kinds.ts';
 import { askStates } from '../loglets/stores.ts';
-import type { ChainCache, MetaStore } from '../MetaStore.ts';
+import type { LogServer } from '../logServer.ts';
+import type { ChainCache, MetaStore } from '../metaStore.ts';
 
 /** The result of reading the register. Only `read` can change the known chain. */
 type RegisterRead =

@@ -1,12 +1,12 @@
 import type { Chain, SnapshotPolicy } from '../../core/chain.ts';
 import type { Durability, SuccessorRule } from '../../core/durability.ts';
 import type { LogId, LogletId, ServerId } from '../../core/ids.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import type { Repository } from '../../repository/Repository.ts';
-import type { EnsureOptions } from '../../repository/snapshots/write.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { EnsureOptions } from '../../repository/native/snapshots/write.ts';
+import type { Repository } from '../../repository/repository.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
-import type { LogServer } from '../LogServer.ts';
-import type { MetaStore } from '../MetaStore.ts';
+import type { LogServer } from '../logServer.ts';
+import type { MetaStore } from '../metaStore.ts';
 import type { ChainView } from './chainView.ts';
 
 /** The state and dependencies that all parts of one log's client share. */

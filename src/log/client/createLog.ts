@@ -15,10 +15,10 @@ import {
 import type { LogletState, ServerStatus } from '../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
 import { agreed, describeReplies } from '../askAll.ts';
-import type { LogServer } from '../LogServer.ts';
 import { openLoglet } from '../loglets/kinds.ts';
 import { chooseNodeset, rotationOffset } from '../loglets/nodeset.ts';
 import { provision } from '../loglets/stores.ts';
+import type { LogServer } from '../logServer.ts';
 import { metaStoreFailed } from './chainView.ts';
 import type { LogContext } from './context.ts';
 import { completeLast } from './reconfigure/activate.ts';

@@ -17,7 +17,7 @@ import type {
   PausedLoglet,
   SealedLoglet,
   StripePart,
-} from '../LogServer.ts';
+} from '../logServer.ts';
 import { decodeFrame, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,

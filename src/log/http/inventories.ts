@@ -4,7 +4,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError, NotOffered, type PortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { InventoryItem, LogServer } from '../LogServer.ts';
+import type { InventoryItem, LogServer } from '../logServer.ts';
 import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../wire/inventory/decode.ts';
 import {

@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import { isUnsupportedCall, upgradeDamageLists } from '../../compat/formats/logServer.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { messageOf, NotOffered, PortError } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
-import type { Answer } from '../LogServer.ts';
+import type { Answer } from '../logServer.ts';
+import { isUnsupportedCall, upgradeDamageLists } from '../wire/earlierReplies.ts';
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
 import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } from './connection.ts';
 

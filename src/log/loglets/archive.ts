@@ -2,7 +2,7 @@ import { type ArchiveRef, holds } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
 import { DrError, isPortError, type PortError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { NativeLoglet } from './native.ts';
 import type { LogletRead, ReadRequest } from './readCopy.ts';
 import type { Servers } from './stores.ts';

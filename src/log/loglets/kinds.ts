@@ -1,7 +1,7 @@
 import type { Segment } from '../../core/chain.ts';
 import type { LogletKind } from '../../core/descriptor.ts';
 import { ArchiveLoglet, type ArchiveSource } from './archive.ts';
-import type { Loglet } from './Loglet.ts';
+import type { Loglet } from './loglet.ts';
 import { NativeLoglet } from './native.ts';
 import { chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodeset.ts';
 import { LogletStores, type Servers } from './stores.ts';

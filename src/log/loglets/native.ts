@@ -4,8 +4,8 @@ import type { Generation } from '../../core/generation.ts';
 import type { LogId, Position, ServerId } from '../../core/ids.ts';
 import type { LogTrim } from '../../core/logletState.ts';
 import type { Reply } from '../askAll.ts';
-import type { Answer, AppendOutcome, LogServer, Refusal } from '../LogServer.ts';
-import type { Loglet } from './Loglet.ts';
+import type { Answer, AppendOutcome, LogServer, Refusal } from '../logServer.ts';
+import type { Loglet } from './loglet.ts';
 import type { LogletRead, ReadRequest } from './readCopy.ts';
 import { LogletStores, type Responses, type Servers } from './stores.ts';
 

@@ -3,7 +3,7 @@ import { crc32c } from '../../core/codec/common.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { nextOwn, stripeAt } from '../../core/stripes.ts';
 import { askAll, type Reply } from '../askAll.ts';
-import type { Answer, LogServer } from '../LogServer.ts';
+import type { Answer, LogServer } from '../logServer.ts';
 
 export interface ReadRequest {
   readonly from: Position;

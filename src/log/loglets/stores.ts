@@ -7,7 +7,7 @@ import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState, LogTrim } from '../../core/logletState.ts';
 import { copiesOf, membersOf, separateStripes, storedStripes } from '../../core/stripes.ts';
 import { agreed, askAll, type Reply } from '../askAll.ts';
-import type { Answer, LogServer } from '../LogServer.ts';
+import type { Answer, LogServer } from '../logServer.ts';
 import { type LogletRead, type ReadRequest, readCopy, readStripes, type Sources } from './readCopy.ts';
 
 /** One store's copy of a loglet. Its descriptor has been checked against the chain's segment. */

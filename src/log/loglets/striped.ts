@@ -3,7 +3,7 @@ import { attempt, isPortError, NotOffered, PortError } from '../../core/errors.t
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { stripeAt } from '../../core/stripes.ts';
 import { askAll, REFUSED } from '../askAll.ts';
-import type { AppendOutcome, LogServer } from '../LogServer.ts';
+import type { AppendOutcome, LogServer } from '../logServer.ts';
 import { NativeLoglet, refusalOfEnded, sequencerServer } from './native.ts';
 import type { Servers } from './stores.ts';
 

@@ -20,7 +20,7 @@ import {
   temporaryName,
 } from '../../system/durableFile.ts';
 import { roomAt } from '../../system/files.ts';
-import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
+import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds, indexAfter, orDamaged } from './sameCluster.ts';
 
 /**

@@ -30,7 +30,7 @@ import {
   splitLines,
   toFailure,
 } from '../http/connection.ts';
-import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../MetaStore.ts';
+import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds } from './sameCluster.ts';
 
 interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credentials'> {

@@ -3,7 +3,7 @@ import { DrError, isPortError } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import { withMethods } from '../../system/ports.ts';
-import type { ChainCache, MetaStore } from '../MetaStore.ts';
+import type { ChainCache, MetaStore } from '../metaStore.ts';
 
 /**
  * Wraps a MetaStore so that it throws on a chain of another cluster, which means that the address or the configuration

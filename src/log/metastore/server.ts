@@ -8,7 +8,7 @@ import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
 import { DrError, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { CompareAndSetOutcome, MetaStore } from '../MetaStore.ts';
+import type { CompareAndSetOutcome, MetaStore } from '../metaStore.ts';
 import type { Outcome } from '../serving/access.ts';
 import { sendBatch } from '../serving/batch.ts';
 import {

@@ -6,7 +6,7 @@ import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
 import type { Clock } from '../../system/ports.ts';
-import type { InventoryItem, LogServer } from '../LogServer.ts';
+import type { InventoryItem, LogServer } from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { assertExists, stateOf } from './machine/commands.ts';

@@ -20,7 +20,7 @@ import type {
   ReachedPeer,
   Refusal,
   SealedLoglet,
-} from '../LogServer.ts';
+} from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { GroupCommit } from './groupCommit.ts';

@@ -7,7 +7,7 @@ import { LIMITS } from '../../core/limits.ts';
 import { containsCommitQuorum, type QuorumSystem, quorumSystem } from '../../core/quorum.ts';
 import { replicaGroups, separateStripes } from '../../core/stripes.ts';
 import type { Clock } from '../../system/ports.ts';
-import type { Answer, AppendOutcome, LogServer, Refusal } from '../LogServer.ts';
+import type { Answer, AppendOutcome, LogServer, Refusal } from '../logServer.ts';
 import { EntryWindow } from './entryWindow.ts';
 import { type FeedSource, StoreFeed } from './storeFeed.ts';
 

@@ -1,6 +1,6 @@
 import type { Incarnation, LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import type { Answer, AppendOutcome, PausedLoglet, Refusal, StripePart } from '../LogServer.ts';
+import type { Answer, AppendOutcome, PausedLoglet, Refusal, StripePart } from '../logServer.ts';
 import { enterData, notProvisioned } from './machine/commands.ts';
 import { NOT_PAUSED, Sequencer, type SequencerOptions } from './sequencer.ts';
 import type { View } from './store.ts';

@@ -2,7 +2,7 @@ import type { Entry } from '../../core/chain.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { Clock } from '../../system/ports.ts';
-import type { Answer, LogServer, Refusal } from '../LogServer.ts';
+import type { Answer, LogServer, Refusal } from '../logServer.ts';
 
 /** The sequencer, as a feed sees it. */
 export interface FeedSource {

@@ -3,8 +3,8 @@ import { isPortError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { NO_PAYLOAD, nextOwn, type Stripe } from '../../core/stripes.ts';
-import type { Answer, AppendOutcome, Refusal, StripePart } from '../LogServer.ts';
 import { appendParts } from '../loglets/striped.ts';
+import type { Answer, AppendOutcome, Refusal, StripePart } from '../logServer.ts';
 import { Sequencer, type SequencerOptions } from './sequencer.ts';
 
 /** A part that arrived before an earlier one. Its payloads include the placeholders. */

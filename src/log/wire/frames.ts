@@ -1,5 +1,4 @@
 import type { z } from 'zod';
-import { upgradeDamageLists } from '../../compat/formats/logServer.ts';
 import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
@@ -9,6 +8,7 @@ import { PortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { LogletState } from '../../core/logletState.ts';
+import { upgradeDamageLists } from './earlierReplies.ts';
 import { inventoryItemSchema } from './logServer.ts';
 
 /**

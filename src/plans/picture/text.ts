@@ -1,4 +1,4 @@
-import { wrapped } from '../../cli/text.ts';
+import { wrapped } from '../../core/text.ts';
 import { fractionOf, MARKS, type Mark, marksIn, type Picture, type Row } from './picture.ts';
 
 /** Only ASCII, so that the picture survives any terminal and being pasted into a ticket. */

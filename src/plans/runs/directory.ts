@@ -1,8 +1,8 @@
 import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { join } from 'node:path';
+import { type AnyConfig, clusterIdIn, isOfCluster } from '../../config/config.ts';
 import { DrError } from '../../core/errors.ts';
-import { type AnyConfig, clusterIdIn, isOfCluster } from '../../engines/config/config.ts';
 import { makeDirectory, syncDirectory } from '../../system/durableFile.ts';
 import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../../system/files.ts';
 import type { Clock, Random } from '../../system/ports.ts';

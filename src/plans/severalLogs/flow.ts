@@ -10,7 +10,7 @@ import type { ServerStatus } from '../../core/logletState.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { judge } from '../../engines/native/clusterState.ts';
-import type { LogServer } from '../../log/LogServer.ts';
+import type { LogServer } from '../../log/logServer.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
 import { type Draft, hasWork } from '../plan.ts';

@@ -3,8 +3,9 @@ import { type Frozen, logIdSchema } from '../../core/codec/common.ts';
 import { consentFlags } from '../../core/commandLine.ts';
 import type { LogId } from '../../core/ids.ts';
 import { capital, logsText } from '../../core/logNames.ts';
+import { listOf } from '../../core/text.ts';
 import { type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
-import { byLogs, endingText, listOf, titleOf } from '../text.ts';
+import { byLogs, endingText, titleOf } from '../text.ts';
 
 /** A `reconfigure` or `seal` of several logs. It holds each log's plan, under one consent and one journal. */
 export const severalLogsShape = {

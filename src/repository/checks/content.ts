@@ -1,15 +1,15 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Decoded } from '../../core/codec/chain.ts';
-import { decodeDataManifest } from '../data/format.ts';
-import { type Repository, readObject } from '../Repository.ts';
-import { decodeRegisterSet } from '../registerSet.ts';
-import { decodeBase } from '../restateBases/format.ts';
-import { readCheckpoint, readFloor, readRecordObject } from '../restateRecords/format.ts';
-import { HistoryKeys } from '../restateRecords/keys.ts';
+import { decodeDataManifest } from '../native/data/format.ts';
+import { decodeLogDocument } from '../native/snapshots/format.ts';
+import { decodePart, digestSegments } from '../native/snapshots/parts.ts';
+import { type Repository, readObject } from '../repository.ts';
+import { decodeBase } from '../restate/bases/format.ts';
+import { readCheckpoint, readFloor, readRecordObject } from '../restate/records/format.ts';
+import { HistoryKeys } from '../restate/records/keys.ts';
+import { decodeRegisterSet } from '../restate/registerSet.ts';
+import { decodeRestorePoint } from '../restorePoint.ts';
 import { digestInKey } from '../signed/names.ts';
-import { decodeLogDocument } from '../snapshots/format.ts';
-import { decodePart, digestSegments } from '../snapshots/parts.ts';
-import { decodeRestorePoint } from '../snapshots/restorePoint.ts';
 
 type Read = (repository: Repository, key: string, match: string[]) => Promise<Decoded<unknown> | undefined>;
 

@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { digestSchema, type Frozen } from '../../core/codec/common.ts';
 import { ignorePortError } from '../../core/errors.ts';
-import { listed, type Repository, readObject } from '../Repository.ts';
-import { createObject } from '../snapshots/documents.ts';
-import { decodeSigned, encodeDocument, padded, withDigest } from '../snapshots/format.ts';
+import { createObject } from '../documents.ts';
+import { decodeSigned, encodeDocument, padded, withDigest } from '../native/snapshots/format.ts';
+import { listed, type Repository, readObject } from '../repository.ts';
 
 /** The id of a native cluster, or the fingerprint of a Restate cluster. */
 export type CheckedCluster = string | bigint;

@@ -1,7 +1,7 @@
-import { Bases } from '../restateBases/Bases.ts';
-import { type PointRef, RestorePoints } from '../snapshots/restorePoints.ts';
-import { DataCheck, listPromised } from './DataCheck.ts';
-import type { KnownDamage, ObjectProblem } from './KnownDamage.ts';
+import { Bases } from '../restate/bases/bases.ts';
+import { type PointRef, RestorePoints } from '../restorePoints.ts';
+import { DataCheck, listPromised } from './dataCheck.ts';
+import type { KnownDamage, ObjectProblem } from './knownDamage.ts';
 
 /**
  * Returns the objects of a restore point that are missing or known to be damaged. It lists the data without reading it.

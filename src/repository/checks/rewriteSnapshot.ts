@@ -1,14 +1,14 @@
 import { lastSegment } from '../../core/chain.ts';
 import { packSegments } from '../../core/codec/packedSegments.ts';
-import { createObject, openingDocument, type SnapshotWriter } from '../snapshots/documents.ts';
+import { createObject, openingDocument, type SnapshotWriter } from '../documents.ts';
 import {
   decodeLogDocument,
   documentKey,
   encodeDocument,
   type SnapshotDocument,
-} from '../snapshots/format.ts';
-import { segmentsIn } from '../snapshots/parts.ts';
-import { restoreParts } from '../snapshots/writeParts.ts';
+} from '../native/snapshots/format.ts';
+import { segmentsIn } from '../native/snapshots/parts.ts';
+import { restoreParts } from '../native/snapshots/writeParts.ts';
 
 /**
  * Writes the missing objects of a snapshot again: its parts, the opening of its generation, and the document. The

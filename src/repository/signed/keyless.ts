@@ -1,6 +1,6 @@
 import { DrError } from '../../core/errors.ts';
 import { withMethods } from '../../system/ports.ts';
-import type { Repository } from '../Repository.ts';
+import type { Repository } from '../repository.ts';
 import { splitName } from './names.ts';
 
 /**

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { sha256 } from '../../core/canonical.ts';
 import { digestSchema } from '../../core/codec/common.ts';
 import { PortError } from '../../core/errors.ts';
-import { decodeSigned } from '../snapshots/format.ts';
+import { decodeSigned } from '../native/snapshots/format.ts';
 import { type PrivateKey, type PublicKey, SIGNATURE_LENGTH } from './key.ts';
 
 /** The format of the name and the signature line of a signed object. `docs/formats.md` specifies it for other tools. */

@@ -3,11 +3,12 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { listed } from '../../core/logNames.ts';
+import { listOf } from '../../core/text.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
-import { endingText, listOf, titleOf } from '../../plans/text.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import { observeAdmit } from './observe.ts';
 import { type AdmitPlan, draftAdmit } from './plan.ts';
 

@@ -2,7 +2,7 @@ import { DrError } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { isNotMade } from '../../repository/file.ts';
+import { isNotMade } from '../../repository/backends/file.ts';
 import type { AdmitPlanInput } from './plan.ts';
 
 export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {

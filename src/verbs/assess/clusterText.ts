@@ -1,6 +1,6 @@
-import { durationText, folded, momentText } from '../../cli/text.ts';
 import { logsText } from '../../core/logNames.ts';
-import { listOf, names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
+import { durationText, folded, listOf, momentText } from '../../core/text.ts';
+import { names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import type { AssessedServer, Assessment } from './result.ts';
 
 /** Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup. */

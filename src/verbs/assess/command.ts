@@ -1,5 +1,6 @@
 import type { Cli, Clusters, Command, Endpoints, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { openWebhook } from '../../cli/webhook.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
@@ -10,7 +11,6 @@ import { assessRestate } from './restate/assess.ts';
 import type { Assessment } from './result.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
 import { seenSince, type Watched, watchTexts } from './watch.ts';
-import { openWebhook } from './webhook.ts';
 
 const DEFAULT_INTERVAL_S = 5;
 

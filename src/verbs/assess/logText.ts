@@ -1,7 +1,7 @@
-import { folded } from '../../cli/text.ts';
 import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
+import { folded, listOf } from '../../core/text.ts';
 import { pictureText } from '../../plans/picture/text.ts';
-import { intervals, listOf, names } from '../../plans/text.ts';
+import { intervals, names } from '../../plans/text.ts';
 import { logPicture } from './picture.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 

@@ -1,8 +1,8 @@
 import type { CheckedCluster } from '../../repository/checks/documents.ts';
-import { describeProblem, KnownDamage } from '../../repository/checks/KnownDamage.ts';
+import { describeProblem, KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
-import type { Repository } from '../../repository/Repository.ts';
-import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Assessment } from './result.ts';
 
 /**

@@ -1,9 +1,9 @@
-import { durationText, momentText } from '../../cli/text.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Finding } from '../../core/findings/finding.ts';
+import { durationText, momentText } from '../../core/text.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
-import type { Repository } from '../../repository/Repository.ts';
+import type { Repository } from '../../repository/repository.ts';
 import type { Assessment } from './result.ts';
 
 /** Reads the result of the last test restore. An unreachable repository is reported as a separate finding. */

@@ -1,7 +1,7 @@
-import { folded } from '../../cli/text.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, logsText } from '../../core/logNames.ts';
-import { listOf, MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
+import { folded, listOf } from '../../core/text.ts';
+import { MOST_IN_FULL, SEVERITY_WORD } from '../../plans/text.ts';
 import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';
 import type { Assessment } from './result.ts';

@@ -1,6 +1,6 @@
+import type { AlarmMessage } from '../../cli/webhook.ts';
 import type { Assessment } from './result.ts';
 import { assessTexts } from './text.ts';
-import type { AlarmMessage } from './webhook.ts';
 
 /** The state of `--watch`: the last assessment, the append rate, and the findings that appeared or cleared. */
 export interface Watched {

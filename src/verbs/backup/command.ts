@@ -1,26 +1,26 @@
 import { type Command, type Output, orInterrupted } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import { momentText } from '../../cli/text.ts';
 import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
+import { listOf, momentText } from '../../core/text.ts';
 import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { backupData, type LogDataBackup } from '../../engines/native/backupData.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
+import { PastVersions, saveBeside, versionsInHistory } from '../../engines/native/follow/versions.ts';
 import { ownRepository, toRequirement } from '../../engines/native/ownRepository.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { describeGaps } from '../../engines/restate/archive/summary.ts';
-import { byLogs, listOf, ranges, truncateLines } from '../../plans/text.ts';
-import { describeRef } from '../../repository/snapshots/read.ts';
+import { byLogs, ranges, truncateLines } from '../../plans/text.ts';
+import { describeRef } from '../../repository/native/snapshots/read.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { type BackupApp, follow } from './follow/command.ts';
+import { type BackupApp, follow } from './follow.ts';
 import { backupSet } from './restate.ts';
 import { backupRecords, recordBackupDeps } from './restateData.ts';
 import type { BackupResult } from './results.ts';
-import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 
 /** S3 has high latency but handles concurrent requests well. */
 const LOGS_AT_A_TIME = 16;

@@ -1,16 +1,16 @@
 import { DrError } from '../../core/errors.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import type { ArchiverDeps } from '../../engines/restate/archive/Archiver.ts';
 import { archiveNow } from '../../engines/restate/archive/archiveNow.ts';
+import type { ArchiverDeps } from '../../engines/restate/archive/archiver.ts';
 import { takeContinuedBase } from '../../engines/restate/archive/continuedBase.ts';
+import { repairArchive } from '../../engines/restate/archive/repairArchive.ts';
 import { toLogRange } from '../../engines/restate/archive/summary.ts';
-import type { BaseDeps } from '../../engines/restate/base.ts';
-import { repairArchive } from '../../engines/restate/repairArchive.ts';
-import { KnownDamage } from '../../repository/checks/KnownDamage.ts';
-import type { BaseRef } from '../../repository/restateBases/Bases.ts';
-import { ArchiveCheck, findUsableBase } from '../../repository/restateRecords/check.ts';
-import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
+import type { BaseDeps } from '../../engines/restate/backup/base.ts';
+import { KnownDamage } from '../../repository/checks/knownDamage.ts';
+import type { BaseRef } from '../../repository/restate/bases/bases.ts';
+import { ArchiveCheck, findUsableBase } from '../../repository/restate/records/check.ts';
+import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { BackupResult } from './results.ts';
 

@@ -1,15 +1,15 @@
-import { momentText } from '../../cli/text.ts';
 import { ignorePortError } from '../../core/errors.ts';
+import { momentText } from '../../core/text.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup.ts';
-import type { BranchReport } from '../../engines/restate/branchReport.ts';
-import { withUnlistedOrigins } from '../../engines/restate/revive/unlisted.ts';
-import { findOnlyTip, listFamily } from '../../repository/restateBases/branches.ts';
-import type { ArchiveProblem } from '../../repository/restateRecords/format.ts';
-import { listRetainedBranches } from '../../repository/restateRecords/pruneBranches.ts';
+import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
+import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
+import { withUnlistedOrigins } from '../../engines/restate/restore/unlisted.ts';
+import { findOnlyTip, listFamily } from '../../repository/restate/bases/branches.ts';
+import type { ArchiveProblem } from '../../repository/restate/records/format.ts';
+import { listRetainedBranches } from '../../repository/restate/records/pruneBranches.ts';
+import { RestorePoints } from '../../repository/restorePoints.ts';
 import { unlessSigned } from '../../repository/signed/keyless.ts';
-import { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
 import { withMethods } from '../../system/ports.ts';
 
 export interface FoundBranch {

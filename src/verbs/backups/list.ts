@@ -1,5 +1,4 @@
 import type { Cli, Clusters, Command } from '../../cli/app.ts';
-import { momentText } from '../../cli/text.ts';
 import { canonicalJson } from '../../core/canonical.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
@@ -7,19 +6,14 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { describeGeneration, sameGeneration } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
+import { momentText } from '../../core/text.ts';
 import { type BackupDeps, backupDeps, findSnapshot, formatId, mapLogs } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { versionsText } from '../../plans/text.ts';
-import type { Found } from '../../repository/snapshots/read.ts';
-import { listSets } from '../backup/restate.ts';
-import type {
-  BackupsDiffResult,
-  BackupsListResult,
-  BackupsShowResult,
-  ChainChange,
-} from '../backup/results.ts';
+import type { Found } from '../../repository/native/snapshots/read.ts';
 import { branchesText, findBranches, findCurrentBranch, openBranches } from './branches.ts';
-import { archiveText } from './restate.ts';
+import { archiveText, listSets } from './restate.ts';
+import type { BackupsDiffResult, BackupsListResult, BackupsShowResult, ChainChange } from './results.ts';
 import { readStoredRetention, retentionText } from './retention.ts';
 import { findSources, sourcesText } from './sources.ts';
 

@@ -8,14 +8,14 @@ import type { LogId } from '../../core/ids.ts';
 import { type BackupDeps, backupDeps, dataDeps, formatId, mapLogs } from '../../engines/backups.ts';
 import { neededByPoints } from '../../engines/restorePoints.ts';
 import { truncateLines } from '../../plans/text.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
-import { filterUnlocked } from '../../repository/Repository.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
+import type { SnapshotRef } from '../../repository/native/snapshots/format.ts';
+import { filterUnlocked } from '../../repository/repository.ts';
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
-import type { SnapshotRef } from '../../repository/snapshots/format.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { BackupsPruneResult } from '../backup/results.ts';
 import { namedData, prunableData } from './pruneData.ts';
 import { pruneRestate } from './pruneRestate.ts';
+import type { BackupsPruneResult } from './results.ts';
 import { choosePruneRetention, countedFromText } from './retention.ts';
 import { findSources } from './sources.ts';
 

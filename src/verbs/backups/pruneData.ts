@@ -1,8 +1,8 @@
 import { type Chain, findSegment } from '../../core/chain.ts';
 import { smallest } from '../../core/compare.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
-import type { NamedData } from '../../repository/data/format.ts';
-import type { LogArchive } from '../../repository/data/LogArchive.ts';
+import type { NamedData } from '../../repository/native/data/format.ts';
+import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 
 const NEVER = 1n << 63n;
 

@@ -5,15 +5,15 @@ import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { Bases } from '../../repository/restateBases/Bases.ts';
-import type { ArchivePrune } from '../../repository/restateRecords/prune.ts';
+import { Bases } from '../../repository/restate/bases/bases.ts';
+import type { ArchivePrune } from '../../repository/restate/records/prune.ts';
 import {
   applyBranchesPrune,
   type BranchPrune,
   planBranchesPrune,
-} from '../../repository/restateRecords/pruneBranches.ts';
-import type { BackupsPruneResult } from '../backup/results.ts';
+} from '../../repository/restate/records/pruneBranches.ts';
 import { branchesText, findBranches, findCurrentBranch } from './branches.ts';
+import type { BackupsPruneResult } from './results.ts';
 import { choosePruneRetention, countedFromText } from './retention.ts';
 
 /**

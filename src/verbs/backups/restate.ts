@@ -1,20 +1,29 @@
 import type { Cli } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import { momentText } from '../../cli/text.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { listVersions } from '../../core/registerSet.ts';
+import { momentText } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { BackupsVerifyResult } from '../../engines/native/verifyBackups.ts';
-import { type ArchiveReport, describeGaps, toProblemReport } from '../../engines/restate/archive/summary.ts';
-import type { BranchReport } from '../../engines/restate/branchReport.ts';
+import {
+  type ArchiveReport,
+  describeArchive,
+  describeGaps,
+  toProblemReport,
+} from '../../engines/restate/archive/summary.ts';
+import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
+import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
 import { truncateLines } from '../../plans/text.ts';
-import type { SetBackups } from '../../repository/registerSets.ts';
-import type { ArchiveProblem } from '../../repository/restateRecords/format.ts';
-import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
-import { verifyArchive } from '../../repository/restateRecords/verify.ts';
+import type { ArchiveProblem } from '../../repository/restate/records/format.ts';
+import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
+import { verifyArchive } from '../../repository/restate/records/verify.ts';
+import type { SetBackups } from '../../repository/restate/registerSets.ts';
+import { idOf } from '../../repository/restate/registerSets.ts';
 import { readRetention } from '../../repository/retentionPolicy.ts';
-import { TaskPool } from '../../system/concurrency.ts';
+import { mapAhead, TaskPool } from '../../system/concurrency.ts';
 import { branchesText, type FoundBranch, findBranches, findCurrentBranch, openBranches } from './branches.ts';
+import type { BackupsListResult } from './results.ts';
 
 const SETS_AT_A_TIME = 16;
 
@@ -98,5 +107,37 @@ async function verifyBranch(
     registerSets: refs.length,
     restorable: [...verdict.restorable],
     problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...verdict.problems].map(toProblemReport),
+  };
+}
+
+/** The number of backups that a listing reads concurrently. */
+export const SETS_AHEAD = 16;
+
+/** Lists the backups oldest first, including damaged ones. */
+export async function listSets(
+  { backups, expected }: SetBackupDeps,
+  now: number,
+): Promise<BackupsListResult> {
+  const fingerprint = expected.fingerprint ?? (await theOnlyCluster(backups));
+  const snapshots: BackupsListResult['snapshots'] = [];
+  for await (const item of mapAhead(await backups.list(fingerprint), SETS_AHEAD, (ref) =>
+    backups.read(ref),
+  )) {
+    const { ref } = item;
+    const head = { id: idOf(ref.key), takenAt: ref.takenAt, source: ref.source };
+    snapshots.push(
+      'problem' in item
+        ? { ...head, state: 'damaged', problem: item.problem }
+        : { ...head, state: 'sound', registers: listVersions(item.document.set) },
+    );
+  }
+  const archive = await describeArchive(new RecordArchive(backups.repository, fingerprint));
+  return {
+    repository: backups.repository.url,
+    fingerprint: String(fingerprint),
+    snapshots,
+    fences: [],
+    configSavedAt: null,
+    ...(archive && { archive: { ...archive, checkedAt: now } }),
   };
 }

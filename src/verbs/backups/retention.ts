@@ -1,9 +1,9 @@
 import type { Options } from '../../cli/options.ts';
-import { momentText } from '../../cli/text.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
+import { momentText } from '../../core/text.ts';
 import { describeRetention, formatDuration, listRetentionOwners } from '../../engines/retention.ts';
-import type { Repository } from '../../repository/Repository.ts';
+import type { Repository } from '../../repository/repository.ts';
 import {
   type RetentionPolicy,
   readRetention,

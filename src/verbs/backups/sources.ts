@@ -1,14 +1,14 @@
-import { momentText } from '../../cli/text.ts';
 import { PortError } from '../../core/errors.ts';
 import { type ClusterId, clusterId } from '../../core/ids.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
+import { momentText } from '../../core/text.ts';
 import { type BackupDeps, backupDeps } from '../../engines/backups.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { SourceReport } from '../../engines/native/sourceReport.ts';
+import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
+import { type PointRef, RestorePoints } from '../../repository/restorePoints.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
 import { unlessSigned } from '../../repository/signed/keyless.ts';
-import { type PointRef, RestorePoints } from '../../repository/snapshots/restorePoints.ts';
-import { Snapshots } from '../../repository/snapshots/Snapshots.ts';
 import { withMethods } from '../../system/ports.ts';
 
 /** A native cluster from whose restore point this one descends. */

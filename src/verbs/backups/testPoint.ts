@@ -1,21 +1,21 @@
 import { z } from 'zod';
 import type { Cli, Files, Servers } from '../../cli/app.ts';
-import { durationText } from '../../cli/text.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { clusterId } from '../../core/ids.ts';
+import { durationText } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
+import { observePoint } from '../../engines/native/observePoint.ts';
 import { openPoints, requireNative } from '../../engines/restorePoints.ts';
 import { memoryJournal } from '../../plans/runs/journal.ts';
 import { pointTitle } from '../../plans/text.ts';
-import { type NativePoint, pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
-import type { RestorePoints } from '../../repository/snapshots/restorePoints.ts';
-import { applyRestorePoint, planRestorePoint } from '../restore/native/apply.ts';
-import { observePoint } from '../restore/native/observe.ts';
-import { verify } from '../verify/command.ts';
+import { type NativePoint, pointNameSchema } from '../../repository/restorePoint.ts';
+import type { RestorePoints } from '../../repository/restorePoints.ts';
+import { applyRestorePoint, planRestorePoint } from '../restore/index.ts';
+import { verify } from '../verify/index.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore --point`: whether the point could be restored, and how long that took. */

@@ -3,7 +3,7 @@ import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
-import { theOnlyCluster } from '../../engines/restate/backup.ts';
+import { theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 

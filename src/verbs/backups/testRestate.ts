@@ -1,25 +1,30 @@
 import { z } from 'zod';
 import type { Cli, Servers } from '../../cli/app.ts';
-import { durationText } from '../../cli/text.ts';
 import { positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import type { ReplicaStatus } from '../../core/restate/evidence.ts';
 import { SCHEMA } from '../../core/restate/values.ts';
+import { durationText } from '../../core/text.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
+import type { ThrowAwayRestate } from '../../engines/restate/nodes/throwAway.ts';
 import {
   awaitMembers,
   provisionEmpty,
   writeChains,
   writePartitions,
-} from '../../engines/restate/revive/registers.ts';
-import { publishSnapshots, stageSnapshots } from '../../engines/restate/revive/snapshots.ts';
-import type { ThrowAwayRestate } from '../../engines/restate/throwAway.ts';
+} from '../../engines/restate/restore/registers.ts';
+import { publishSnapshots, stageSnapshots } from '../../engines/restate/restore/snapshots.ts';
 import { pollUntil } from '../../system/retry.ts';
-import { patienceFor } from '../restore/repository/apply.ts';
-import { restoreReadingOnce } from '../restore/repository/command.ts';
-import { layOut, openSource, storeRecords } from '../restore/repository/load.ts';
-import { formatTime, type Selected } from '../restore/repository/select.ts';
+import {
+  formatTime,
+  layOut,
+  openSource,
+  patienceFor,
+  restoreReadingOnce,
+  type Selected,
+  storeRecords,
+} from '../restore/index.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore` for Restate. */

@@ -12,11 +12,11 @@ import { type BackupDeps, backupDeps, findSnapshot, formatId } from '../../engin
 import type { Connection } from '../../engines/connection.ts';
 import { REPORTED } from '../../engines/native/verifyBackups.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
-import type { LogServer } from '../../log/LogServer.ts';
 import { askStates } from '../../log/loglets/stores.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
-import type { SnapshotDocument } from '../../repository/snapshots/format.ts';
-import { describeRef, type SnapshotItem } from '../../repository/snapshots/read.ts';
+import type { LogServer } from '../../log/logServer.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
+import type { SnapshotDocument } from '../../repository/native/snapshots/format.ts';
+import { describeRef, type SnapshotItem } from '../../repository/native/snapshots/read.ts';
 import type { Clock } from '../../system/ports.ts';
 import { testPoint } from './testPoint.ts';
 import { recordTest, type TestOutcome } from './testRecord.ts';

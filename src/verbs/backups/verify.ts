@@ -9,7 +9,7 @@ import {
   verifyBackups,
 } from '../../engines/native/verifyBackups.ts';
 import { byLogs, truncateLines } from '../../plans/text.ts';
-import { LogArchive } from '../../repository/data/LogArchive.ts';
+import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { verifyRestate } from './restate.ts';
 import { findSources, sourcesText } from './sources.ts';
 

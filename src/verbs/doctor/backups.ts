@@ -1,16 +1,16 @@
-import { durationText, momentText } from '../../cli/text.ts';
 import { attempt, isPortError, reasonOf } from '../../core/errors.ts';
+import { durationText, momentText } from '../../core/text.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { describeArchive } from '../../engines/restate/archive/summary.ts';
 import { openPoints } from '../../engines/restorePoints.ts';
-import { type BackendOptions, repositoryScheme } from '../../repository/backends.ts';
+import { type BackendOptions, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
-import { describeProblem, KnownDamage } from '../../repository/checks/KnownDamage.ts';
+import { describeProblem, KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { findHarmfulRules } from '../../repository/checks/lifecycle.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
-import type { Repository } from '../../repository/Repository.ts';
-import { RecordArchive } from '../../repository/restateRecords/RecordArchive.ts';
-import type { RestatePoint } from '../../repository/snapshots/restorePoint.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
+import type { RestatePoint } from '../../repository/restorePoint.ts';
 import type { DoctorCheck } from './clocks.ts';
 
 /** Checks the record archive and the last test restore, as far as the cluster has them. */

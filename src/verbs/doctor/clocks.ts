@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { ignorePortError } from '../../core/errors.ts';
-import type { RestateCluster } from '../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { systemClock } from '../../system/machine.ts';
 import { type Clock, type ClockReading, MAX_SKEW_MS } from '../../system/ports.ts';
 

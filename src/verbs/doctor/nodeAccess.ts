@@ -1,4 +1,4 @@
-import type { NodeControl } from '../../engines/restate/Cluster.ts';
+import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { DoctorCheck } from './clocks.ts';
 
 /** Logs in to every node as a recovery would, and checks its process and its directory. Changes nothing. */

@@ -1,11 +1,11 @@
 import { DrError } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/remains.ts';
-import { type BackedUp, readBackedUp } from '../../engines/restate/backedUp.ts';
-import type { NodeControl } from '../../engines/restate/Cluster.ts';
-import { identAt } from '../../engines/restate/nodeControl.ts';
-import { detectStoreKind, type RestateDeps } from '../../engines/restate/observe.ts';
-import { observeRemains } from '../../engines/restate/remains.ts';
+import { type BackedUp, readBackedUp } from '../../engines/restate/backup/backedUp.ts';
+import type { NodeControl } from '../../engines/restate/cluster.ts';
+import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
+import { detectStoreKind, type RestateDeps } from '../../engines/restate/observe/observe.ts';
+import { observeRemains } from '../../engines/restate/observe/remains.ts';
 
 export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
   readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;

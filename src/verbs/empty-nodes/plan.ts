@@ -1,11 +1,10 @@
 import { z } from 'zod';
-import { momentText } from '../../cli/text.ts';
 import type { Frozen } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { listed } from '../../core/logNames.ts';
 import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
+import { listOf, momentText } from '../../core/text.ts';
 import { type Draft, plannedResult, restateHead } from '../../plans/plan.ts';
-import { listOf } from '../../plans/text.ts';
 import type { EmptyingState } from './observe.ts';
 
 const nodeSchema = z.strictObject({

@@ -1,9 +1,9 @@
 import { type Command, confirmApply } from '../../cli/app.ts';
-import { withNext } from '../../cli/text.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { NO_EVIDENCE } from '../../core/evidence.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
+import { withNext } from '../../core/text.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { finishPlan, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';

@@ -5,16 +5,13 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
-import type { MetaStoreAdmin, StartedMember } from '../../engines/MetaStoreAdmin.ts';
+import { fatalText } from '../../core/placement/text.ts';
+import type { MetaStoreAdmin, StartedMember } from '../../engines/metastore/admin.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { recapRebuild } from '../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
-import { endingText, names, titleOf } from '../../plans/text.ts';
-import { fatalText } from '../place/text.ts';
+import type { PlannedMember } from '../../plans/newMetaStore/schema.ts';
 import {
   copyStep,
   type EtcdContext,
@@ -22,18 +19,22 @@ import {
   type NewEtcdResult,
   newEtcdSteps,
   VERIFY_MEMBERS,
-} from '../rebuild-metastore/etcd/apply.ts';
-import type { PlannedMember } from '../rebuild-metastore/etcd/schema.ts';
+} from '../../plans/newMetaStore/steps.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { recapRebuild } from '../../plans/recap.ts';
+import { type Procedure, planner, runProcedure, StepResult, stepResult } from '../../plans/steps.ts';
+import { endingText, names, titleOf } from '../../plans/text.ts';
 import {
   applyRebuild,
   exitOfRebuild,
   planRebuild,
   proveRegisters,
+  rebuildLines,
   rebuildSteps,
   refuseUnlessApplicable,
-} from '../rebuild-metastore/native/apply.ts';
+  resultLines,
+} from '../rebuild-metastore/index.ts';
 import type { LogResult } from '../rebuild-metastore/native/schema.ts';
-import { rebuildLines, resultLines } from '../rebuild-metastore/native/text.ts';
 import { draftForceNewCluster, type ForceNewClusterInput } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 

@@ -5,13 +5,11 @@ import { DrError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import type { MetaStoreAdmin, SurvivorSource } from '../../engines/MetaStoreAdmin.ts';
-import { type EtcdRemains, observeEtcd } from '../../engines/survivors.ts';
+import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
+import { type EtcdRemains, observeEtcd } from '../../engines/metastore/survivors.ts';
 import { evidenceFrom, openEvidence, parseCheckTime } from '../../plans/evidence.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { consentFrom } from '../rebuild-metastore/command.ts';
-import { rebuildRegisters } from '../rebuild-metastore/restate/command.ts';
-import { planNewEtcd } from '../rebuild-metastore/restate/etcdPlan.ts';
+import { consentFrom, planNewEtcd, rebuildRegisters } from '../rebuild-metastore/index.ts';
 import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { observeRemains, type Remains } from './observe.ts';
 

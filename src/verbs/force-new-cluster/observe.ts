@@ -7,11 +7,11 @@ import {
   greatestGeneration,
 } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import type { MemberStatus, MetaStoreAdmin, SurvivorSource } from '../../engines/MetaStoreAdmin.ts';
+import type { MemberStatus, MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
+import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/metastore/survivors.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
-import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/survivors.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 
 /** Everything that survives of the MetaStore, and all other evidence about the chains. */
 export interface Remains {

@@ -1,13 +1,12 @@
 import { identityOf } from '../../core/chain.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
+import { assessPlacement, type PlacedMember } from '../../core/placement/members.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
-import type { FoundSurvivor } from '../../engines/survivors.ts';
+import { listOf } from '../../core/text.ts';
+import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import { OLD_METASTORE_DESTROYED } from '../../plans/consent.ts';
-import type { Draft } from '../../plans/plan.ts';
-import { listOf } from '../../plans/text.ts';
-import { assessPlacement, type PlacedMember } from '../place/members.ts';
 import {
   describeMember,
   describeSurvivor,
@@ -16,8 +15,9 @@ import {
   placedMember,
   placeMembers,
   problemsOfMaking,
-} from '../rebuild-metastore/etcd/plan.ts';
-import type { PlanInput } from '../rebuild-metastore/native/plan.ts';
+} from '../../plans/newMetaStore/plan.ts';
+import type { Draft } from '../../plans/plan.ts';
+import type { PlanInput } from '../rebuild-metastore/index.ts';
 import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';

@@ -1,10 +1,11 @@
 import { z } from 'zod';
+import { memberConfigSchema } from '../../config/members.ts';
 import { type Frozen, logIdSchema, versionSchema } from '../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
-import { memberConfigSchema, startedMemberSchema } from '../../engines/MetaStoreAdmin.ts';
+import { memberPlacementSchema } from '../../core/placement/members.ts';
+import { startedMemberSchema } from '../../engines/metastore/admin.ts';
+import { plannedMemberSchema, survivorShape } from '../../plans/newMetaStore/schema.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
-import { memberPlacementSchema } from '../place/members.ts';
-import { plannedMemberSchema, survivorShape } from '../rebuild-metastore/etcd/schema.ts';
 import { logResultSchema, planSchema, rebuildResultSchema } from '../rebuild-metastore/native/schema.ts';
 
 const survivorSchema = z.strictObject({

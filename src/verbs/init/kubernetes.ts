@@ -1,15 +1,15 @@
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { draftRestateConfig } from '../../config/draft.ts';
+import type { RestateConfigInput } from '../../config/schema.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../core/restate/evidence.ts';
 import { NODES } from '../../core/restate/values.ts';
-import { draftRestateConfig } from '../../engines/config/draft.ts';
-import type { RestateConfigInput } from '../../engines/config/schema.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
-import { mergeNewest } from '../../engines/restate/observeLogs.ts';
+import { mergeNewest } from '../../engines/restate/observe/observeLogs.ts';
 import { writeConfig } from './write.ts';
 
 type Answer = Extract<NodeEvidence['answer'], { kind: 'answered' }>;

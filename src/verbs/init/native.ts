@@ -1,12 +1,12 @@
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { type DraftCredentials, type DraftServer, draftConfig } from '../../config/draft.ts';
+import { METASTORE_FORMS, parseMetaStore } from '../../config/normalize.ts';
+import { describeValue } from '../../config/problems.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import type { ServerId } from '../../core/ids.ts';
-import { type DraftCredentials, type DraftServer, draftConfig } from '../../engines/config/draft.ts';
-import { METASTORE_FORMS, parseMetaStore } from '../../engines/config/normalize.ts';
-import { describeValue } from '../../engines/config/problems.ts';
-import type { LogServer } from '../../log/LogServer.ts';
+import type { LogServer } from '../../log/logServer.ts';
 import { parseByServer } from './flags.ts';
 import { pathInConfig, writeConfig } from './write.ts';
 

@@ -1,10 +1,10 @@
 import type { Cli, Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
+import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
+import { draftMetaStore } from '../../config/draft.ts';
+import type { ConfigEdit } from '../../config/edits.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
-import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../../engines/config/config.ts';
-import { draftMetaStore } from '../../engines/config/draft.ts';
-import type { ConfigEdit } from '../../engines/configEdits.ts';
-import { listOf } from '../../plans/text.ts';
+import { listOf } from '../../core/text.ts';
 import { parseByServer } from './flags.ts';
 import { readMetaStore } from './native.ts';
 import { parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';

@@ -1,14 +1,14 @@
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { draftRestateConfig } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../core/restate/evidence.ts';
 import { type ClusterNode, NODES, type NodesConfiguration } from '../../core/restate/values.ts';
-import { draftRestateConfig } from '../../engines/config/draft.ts';
+import { listOf } from '../../core/text.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
-import { mergeNewest } from '../../engines/restate/observeLogs.ts';
-import { listOf } from '../../plans/text.ts';
+import { mergeNewest } from '../../engines/restate/observe/observeLogs.ts';
 import { discoverRoutes, parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';
 import { writeConfig } from './write.ts';
 

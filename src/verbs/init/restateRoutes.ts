@@ -1,10 +1,10 @@
 import type { Endpoints, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import type { RestateConfig } from '../../config/config.ts';
+import { ADDRESS_FORMS, isDialable, normalAddress } from '../../config/restateAddresses.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import type { RestateConfig } from '../../engines/config/config.ts';
-import { ADDRESS_FORMS, isDialable, normalAddress } from '../../engines/restate/addresses.ts';
-import type { RestateCluster } from '../../engines/restate/Cluster.ts';
-import { cachedNodes } from '../../engines/restate/identity.ts';
+import type { RestateCluster } from '../../engines/restate/cluster.ts';
+import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 
 type Route = Required<Pick<RestateConfig, 'dial' | 'tls'>>;
 

@@ -1,19 +1,19 @@
 import type { Cli, Endpoints, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import { momentText } from '../../cli/text.ts';
+import type { RepositoryConfig } from '../../config/config.ts';
+import { extractCluster } from '../../config/edits.ts';
+import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
-import type { RepositoryConfig } from '../../engines/config/config.ts';
-import { parseConfigText } from '../../engines/config/parse.ts';
-import { extractCluster } from '../../engines/configEdits.ts';
-import { listCurrentClusters, readNewestRegisters } from '../../engines/restate/backedUp.ts';
-import { loadRestateConfig } from '../../engines/restate/savedConfig.ts';
+import { momentText } from '../../core/text.ts';
+import { listCurrentClusters, readNewestRegisters } from '../../engines/restate/backup/backedUp.ts';
+import { loadRestateConfig } from '../../engines/restate/backup/savedConfig.ts';
 import { readPrivateKey } from '../../engines/signing.ts';
-import type { Repository } from '../../repository/Repository.ts';
-import { SetBackups } from '../../repository/registerSets.ts';
+import { clustersIn, loadConfig, type SavedConfig } from '../../repository/identity.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
-import { clustersIn, loadConfig, type SavedConfig } from '../../repository/snapshots/identity.ts';
 
 export type Driver = 'native' | 'restate';
 

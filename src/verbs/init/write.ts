@@ -1,9 +1,9 @@
 import type { Cli, Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
+import type { AnyConfig } from '../../config/config.ts';
+import { type ConfigEdit, editConfig } from '../../config/edits.ts';
+import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { AnyConfig } from '../../engines/config/config.ts';
-import { parseConfigText } from '../../engines/config/parse.ts';
-import { type ConfigEdit, editConfig } from '../../engines/configEdits.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
 
 export function outputFile(app: Files, options: Options): string {

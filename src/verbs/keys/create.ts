@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import type { AnyConfig } from '../../config/config.ts';
+import { draftKeys } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import type { AnyConfig } from '../../engines/config/config.ts';
-import { draftKeys } from '../../engines/config/draft.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
 
 /** The printed result. A key is identified by its public key, `ed25519:…`. */

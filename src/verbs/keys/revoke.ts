@@ -8,12 +8,14 @@ import {
   type Typed,
 } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import { type Advice, momentText } from '../../cli/text.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import { sha256 } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
+import { type Advice, momentText } from '../../core/text.ts';
+import { createObject } from '../../repository/documents.ts';
+import { encodeDocument, withDigest } from '../../repository/native/snapshots/format.ts';
 import {
   digestInKey,
   type Held,
@@ -23,8 +25,6 @@ import {
   type RetainedDocument,
   splitName,
 } from '../../repository/signed/names.ts';
-import { createObject } from '../../repository/snapshots/documents.ts';
-import { encodeDocument, withDigest } from '../../repository/snapshots/format.ts';
 import { openSigners, type Signers, unusedSchema } from './signers.ts';
 
 export const keysRevokeSchema = z.object({

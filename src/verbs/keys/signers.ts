@@ -1,15 +1,15 @@
 import { z } from 'zod';
 import type { Cli, Clusters, Command, Endpoints } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
+import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import type { AnyConfig, RepositoryConfig } from '../../engines/config/config.ts';
+import { listOf } from '../../core/text.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
-import { listOf } from '../../plans/text.ts';
-import type { Repository } from '../../repository/Repository.ts';
-import { listLineage } from '../../repository/restateBases/origins.ts';
-import { type RepositoryKeys, SignedRepository } from '../../repository/signed/SignedRepository.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { listLineage } from '../../repository/restate/bases/origins.ts';
+import { type RepositoryKeys, SignedRepository } from '../../repository/signed/signedRepository.ts';
 import type { Reporter } from '../../system/ports.ts';
 
 export const unusedSchema = z.object({ name: z.string(), problem: z.string() });

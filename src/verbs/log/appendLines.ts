@@ -6,7 +6,7 @@ import { DrError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { AppendResult } from '../../log/client/appendQueue.ts';
-import type { VirtualLog } from '../../log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../log/client/virtualLog.ts';
 import type { logAppendResultSchema } from './results.ts';
 
 type AppendedLines = Omit<Frozen<z.infer<typeof logAppendResultSchema>>, 'logId'>;

@@ -104,20 +104,3 @@ export const logExportResultSchema = z.object({
 export const logDismissResultSchema = plannedResult(dismissPlanSchema.shape, {
   result: z.object({ dismissed: z.array(z.string()) }),
 });
-
-export const ackedResultSchema = z.object({
-  ok: z.boolean(),
-  checked: z.number(),
-  /** The number of positions below the trim point, which were deleted deliberately. */
-  trimmed: z.number(),
-  lost: z.array(
-    z.object({
-      logId,
-      position: positionSchema,
-      /** The SHA-256 of the acknowledged payload. */
-      expected: z.string(),
-      problem: z.enum(['missing', 'different', 'unreadable']),
-      detail: z.string(),
-    }),
-  ),
-});

@@ -16,6 +16,15 @@ import {
   type Placed,
 } from '../../core/placement/losses.ts';
 import {
+  assessPlacement,
+  grownTo,
+  mergeFatal,
+  type PlacedLogletReport,
+  type PlacedMember,
+  type PlaceReport,
+  SHOWN_LEVELS,
+} from '../../core/placement/members.ts';
+import {
   isSegmentAtRisk,
   judgeLoglet,
   type PlacedLoglet,
@@ -26,20 +35,11 @@ import {
   toleratedHostLoss,
   toleratedQuorumLoss,
 } from '../../core/placement/tolerance.ts';
+import { listOf } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { askAll } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';
 import { chooseNodeset } from '../../log/loglets/nodeset.ts';
-import { listOf } from '../../plans/text.ts';
-import {
-  assessPlacement,
-  grownTo,
-  mergeFatal,
-  type PlacedLogletReport,
-  type PlacedMember,
-  type PlaceReport,
-  SHOWN_LEVELS,
-} from './members.ts';
 import { placeText } from './text.ts';
 import { findVoters } from './voters.ts';
 

@@ -1,12 +1,11 @@
-import { folded } from '../../cli/text.ts';
 import { byName, capital } from '../../core/logNames.ts';
-import { describeLosses, type Loss } from '../../core/placement/losses.ts';
+import { describeLosses } from '../../core/placement/losses.ts';
+import type { PlacedLogletReport, PlaceReport } from '../../core/placement/members.ts';
+import { fatalText } from '../../core/placement/text.ts';
+import { folded } from '../../core/text.ts';
 import { byLogs, MOST_IN_FULL } from '../../plans/text.ts';
-import type { PlacedLogletReport, PlaceReport } from './members.ts';
 
 type NotSurvived = PlaceReport['notSurvived'][number];
-type Fatal = PlacedLogletReport['fatalForData'];
-
 /** Formats the report of which losses are survived. If `--lose` was given, it shows the outcome of that loss. */
 export function placeText(report: PlaceReport, isVerbose = false): string {
   const { cluster, asked, logs, newLoglet, problems, notSurvived } = report;
@@ -76,25 +75,6 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
           `appends ${APPENDS[outcome.appends]}; if the MetaStore were lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
         ];
   return [`${durability} on ${where}`, ...what].join('\n  ');
-}
-
-/** Formats fatal losses, such as `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`. Each set is fatal by itself. */
-export function fatalText({ losses, complete }: Fatal): string {
-  if (losses.length === 0) return '(no such loss was found)';
-  const levels = [...new Set(losses.map(({ level }) => level))];
-  const texts = levels.map((level) => {
-    const sets = losses.filter((loss) => loss.level === level);
-    return `${level} ${setsText(sets)}`;
-  });
-  return `${texts.join('; ')}${complete ? '' : '; …'}`;
-}
-
-/** At most this many sets are listed, because a longer list only repeats a pattern. */
-const LISTED = 6;
-
-function setsText(sets: readonly Loss[]): string {
-  const shown = sets.slice(0, LISTED).map(({ names }) => names.join('+'));
-  return sets.length > LISTED ? `${shown.join(', ')} or ${sets.length - LISTED} others` : shown.join(', ');
 }
 
 const COSTS: Readonly<Record<NotSurvived['what'], string>> = {

@@ -1,10 +1,10 @@
+import type { Config } from '../../config/config.ts';
+import { listZooKeeperMembers } from '../../config/zookeeperMetaStore.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
+import type { PlacedMember } from '../../core/placement/members.ts';
 import { listVoters } from '../../core/voters.ts';
-import type { Config } from '../../engines/config/config.ts';
-import { listZooKeeperMembers } from '../../engines/config/zookeeperMetaStore.ts';
-import type { MetaStore } from '../../log/MetaStore.ts';
-import type { PlacedMember } from './members.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
 
 interface ConfiguredMember extends PlacedMember {
   readonly endpoint: string;

@@ -1,15 +1,15 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import type { Config } from '../../config/config.ts';
 import type { Segment } from '../../core/chain.ts';
 import { logletKindSchema } from '../../core/codec/common.ts';
 import { type Durability, describeDurability, parseDurability } from '../../core/durability.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
-import type { Config } from '../../engines/config/config.ts';
 import type { PlanApp } from '../../plans/flow.ts';
 import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
-import { endLog } from '../seal/command.ts';
+import { endLog } from '../seal/index.ts';
 import { matchesRequest, planReconfigure, reconfigureKind } from './apply.ts';
 import { observeReconfigure, type RequestedChange } from './observe.ts';
 import { toPlacement } from './placement.ts';

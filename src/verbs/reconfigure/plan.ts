@@ -14,8 +14,9 @@ import { type NodesetMember, sameDurability } from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
+import { listOf } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { anyOfText, endingText, listOf, names, settleText, titleOf } from '../../plans/text.ts';
+import { anyOfText, endingText, names, settleText, titleOf } from '../../plans/text.ts';
 import type { ReconfigureState } from './observe.ts';
 import { placementSchema, placementText, toPlacement } from './placement.ts';
 

@@ -1,18 +1,17 @@
 import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import { durationText, momentText } from '../../cli/text.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
+import { durationText, momentText } from '../../core/text.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import { restateDeps } from '../../engines/connection.ts';
-import { resumeLogs } from '../../engines/restate/barrier.ts';
+import { type VerifiedPoint, verifyPoint } from '../../engines/native/observePoint.ts';
+import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
-import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
-import { pickPoint, unknownPoint } from '../../repository/snapshots/restorePoints.ts';
-import { type VerifiedPoint, verifyPoint } from '../restore/native/observe.ts';
-import { findPoint, verifyPointData } from '../restore/repository/select.ts';
-import { verifyRestatePoint } from '../restore/restate/observe.ts';
+import { pointNameSchema } from '../../repository/restorePoint.ts';
+import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
+import { findPoint, verifyPointData, verifyRestatePoint } from '../restore/index.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
 

@@ -6,7 +6,7 @@ import type { AnyConnection, Connection, RestateConnection } from '../../engines
 import { extendLocks } from '../../engines/locks.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
-import { withoutKnownDamage } from '../../repository/checks/KnownDamage.ts';
+import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { createNativePoint } from './native/create.ts';
 import { createRestatePoint } from './restate/create.ts';
 import type { PointCreated } from './results.ts';

@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import { durationText, momentText } from '../../cli/text.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
-import { listOf, pointTitle } from '../../plans/text.ts';
-import { pointNameSchema } from '../../repository/snapshots/restorePoint.ts';
+import { durationText, listOf, momentText } from '../../core/text.ts';
+import { pointTitle } from '../../plans/text.ts';
+import { pointNameSchema } from '../../repository/restorePoint.ts';
 
 const named = { id: pointIdSchema, name: pointNameSchema.exactOptional(), at: z.number() };
 

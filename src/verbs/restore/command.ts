@@ -5,17 +5,17 @@ import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
 import { dataDeps } from '../../engines/backups.ts';
 import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
-import { toAbsoluteTime } from '../../engines/restate/relativeTime.ts';
+import { observePoint } from '../../engines/native/observePoint.ts';
+import { toAbsoluteTime } from '../../engines/restate/restore/relativeTime.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { restoreKind } from './log/apply.ts';
-import { observeAndPlan } from './log/observe.ts';
-import { planRestorePoint, restorePointKind } from './native/apply.ts';
-import { observePoint } from './native/observe.ts';
-import { restoreFromRepository, usesVolumes } from './repository/command.ts';
-import { seeingUnlisted } from './repository/lineage.ts';
-import { planRestore, restoreRegistersKind } from './restate/apply.ts';
-import { observeForRestore } from './restate/observe.ts';
+import { restoreKind } from './native/log/apply.ts';
+import { observeAndPlan } from './native/log/observe.ts';
+import { planRestorePoint, restorePointKind } from './native/point/apply.ts';
+import { restoreFromRepository, usesVolumes } from './restate/repository/command.ts';
+import { seeingUnlisted } from './restate/repository/lineage.ts';
+import { planRestore, restoreRegistersKind } from './restate/volumes/apply.ts';
+import { observeForRestore } from './restate/volumes/observe.ts';
 
 /**
  * `restore LOG`: makes the segments that no server can supply readable from the repository. For `--to`, see

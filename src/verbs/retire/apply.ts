@@ -3,6 +3,7 @@ import { DrError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
+import { listOf } from '../../core/text.ts';
 import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
@@ -11,7 +12,7 @@ import { givenValues } from '../../plans/consent.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
-import { endingText, intervals, listOf, titleOf } from '../../plans/text.ts';
+import { endingText, intervals, titleOf } from '../../plans/text.ts';
 import { observeRetire } from './observe.ts';
 import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
 

@@ -20,8 +20,9 @@ import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/m
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { uncovered } from '../../core/reconstruct/segments.ts';
 import { copiesOf, membersOf, ownPart, type Stripe, storedStripes } from '../../core/stripes.ts';
+import { listOf } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
-import { anyOfText, listOf, ranges } from '../../plans/text.ts';
+import { anyOfText, ranges } from '../../plans/text.ts';
 import { describeStripesWithoutSpare } from './stripes.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */

@@ -1,13 +1,13 @@
 import { z } from 'zod';
 import type { Command, Output } from '../../cli/app.ts';
-import { durationText, momentText } from '../../cli/text.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
+import { durationText, momentText } from '../../core/text.ts';
 import type { SavedPlan } from '../../plans/file.ts';
 import { applyPlan, type PlanApp, resumeRun } from '../../plans/flow.ts';
 import { runSummarySchema, stepReportSchema } from '../../plans/runs/journal.ts';
 import { listSteps } from '../../plans/runs/store.ts';
-import { type AnyPlan, decodePlanFile, findRun, loadKind } from './savedPlans.ts';
+import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../savedPlans.ts';
 
 /** `runs list`: lists the runs that were applied to this cluster from this machine, oldest first. */
 export const runsListCommand: Command<PlanApp> = async (app) => {

@@ -5,8 +5,8 @@ import type { Frozen } from '../../core/codec/common.ts';
 import { ascending, grouped } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import type { VirtualLog } from '../../log/client/VirtualLog.ts';
-import type { ackedResultSchema } from '../log/results.ts';
+import type { VirtualLog } from '../../log/client/virtualLog.ts';
+import type { ackedResultSchema } from './result.ts';
 
 export type AckedVerdict = Omit<Frozen<z.infer<typeof ackedResultSchema>>, 'ok'>;
 export type LostEntry = AckedVerdict['lost'][number];

@@ -5,6 +5,7 @@ import { sumBy } from '../../core/compare.ts';
 import { isDescribedBy } from '../../core/descriptor.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../core/errors.ts';
 import { type ClusterState, findVerdict, type LogState } from '../../core/findings/clusterState.ts';
+import { lowerBound } from '../../core/findings/lastLoglet.ts';
 import type { Position } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
@@ -14,7 +15,6 @@ import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
 import { ranges } from '../../plans/text.ts';
 import { mapAhead } from '../../system/concurrency.ts';
-import { lowerBound } from '../assess/native/report.ts';
 import type { VerifyProblem } from './result.ts';
 
 export interface LogCheck {

@@ -13,14 +13,14 @@ import {
   type Segment,
   toServerId,
 } from '../../core/restate/values.ts';
-import { readRegisters } from '../../engines/restate/backup.ts';
-import type { RestateCluster } from '../../engines/restate/Cluster.ts';
-import { extendLike } from '../../engines/restate/extend.ts';
-import type { RestateDeps } from '../../engines/restate/observe.ts';
-import { decodeSet } from '../../engines/restate/observeLogs.ts';
+import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
+import type { RestateCluster } from '../../engines/restate/cluster.ts';
+import type { RestateDeps } from '../../engines/restate/observe/observe.ts';
+import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
+import { extendLike } from '../../engines/restate/registers/extend.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Clock } from '../../system/ports.ts';
-import { assessRestate } from '../assess/restate/assess.ts';
+import { assessRestate } from '../assess/index.ts';
 import type { Assessment } from '../assess/result.ts';
 import { decideVerdict, heaviestFirst, problemsIn, type Verification, type VerifyProblem } from './result.ts';
 

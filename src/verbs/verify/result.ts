@@ -1,11 +1,11 @@
 import { z } from 'zod';
-import { type Advice, folded } from '../../cli/text.ts';
 import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { findingSchema, groupByCause, type WithCommand } from '../../core/findings/causes.ts';
 import type { FindingCode } from '../../core/findings/finding.ts';
 import { capital, logsText } from '../../core/logNames.ts';
-import { intervals, listOf, SEVERITY_WORD } from '../../plans/text.ts';
+import { type Advice, folded, listOf } from '../../core/text.ts';
+import { intervals, SEVERITY_WORD } from '../../plans/text.ts';
 import type { ReportedFinding } from '../assess/result.ts';
 
 const problemSchema = z.object({
@@ -247,3 +247,20 @@ export function nextAfterVerify({ verdict, problems }: Verification): Advice {
   const first = [...found(problems), ...problems].find((problem) => problem.next !== null);
   return first?.next ?? (verdict === 'ok' ? 'nothing to do.' : nextCommand('assess'));
 }
+
+export const ackedResultSchema = z.object({
+  ok: z.boolean(),
+  checked: z.number(),
+  /** The number of positions below the trim point, which were deleted deliberately. */
+  trimmed: z.number(),
+  lost: z.array(
+    z.object({
+      logId: z.string(),
+      position: positionSchema,
+      /** The SHA-256 of the acknowledged payload. */
+      expected: z.string(),
+      problem: z.enum(['missing', 'different', 'unreadable']),
+      detail: z.string(),
+    }),
+  ),
+});

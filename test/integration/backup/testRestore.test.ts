@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import {
   type TestRestoreResult,

@@ -1,6 +1,6 @@
 import { ContainerSASPermissions } from '@azure/storage-blob';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { openBackend } from '../../../src/repository/backends.ts';
+import { openBackend } from '../../../src/repository/backends/schemes.ts';
 import { bucketContract } from '../../contract/bucket.ts';
 import { ACCOUNT, type Azurite, startAzurite } from '../../support/cloud/azurite.ts';
 import { describeWith } from '../../support/programs.ts';

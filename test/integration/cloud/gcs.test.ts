@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { openBackend } from '../../../src/repository/backends.ts';
+import { openBackend } from '../../../src/repository/backends/schemes.ts';
 import { bucketContract } from '../../contract/bucket.ts';
 import { startGcs } from '../../support/cloud/gcs.ts';
 import type { CloudService } from '../../support/cloud/service.ts';

@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
+import { draftConfig } from '../../../src/config/draft.ts';
 import { serverId } from '../../../src/core/ids.ts';
-import { draftConfig } from '../../../src/engines/config/draft.ts';
 import { Peers } from '../../../src/peers.ts';
 import { CLUSTER_ID } from '../../support/cluster.ts';
 

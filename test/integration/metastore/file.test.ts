@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Chain, identityOf } from '../../../src/core/chain.ts';
 import { clusterId, logId } from '../../../src/core/ids.ts';
-import type { MetaStore } from '../../../src/log/MetaStore.ts';
+import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { openFileMetaStore } from '../../../src/log/metastore/file.ts';
 import { aChain, chainVersions, extended } from '../../support/chains.ts';
 import { collect } from '../../support/snapshots.ts';

@@ -3,7 +3,7 @@ import { lastSegment } from '../../../src/core/chain.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
-import type { LogServer } from '../../../src/log/LogServer.ts';
+import type { LogServer } from '../../../src/log/logServer.ts';
 import { applyFence, planFence } from '../../../src/verbs/fence/apply.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around, Killed } from '../../support/faults.ts';

@@ -3,7 +3,7 @@ import { identityOf } from '../../../src/core/chain.ts';
 import { PortError, type PortFailure } from '../../../src/core/errors.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import type { MetaStoreHealth } from '../../../src/log/MetaStore.ts';
+import type { MetaStoreHealth } from '../../../src/log/metaStore.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { assessmentPage } from '../../../src/verbs/assess/page/page.ts';
 import type { Assessment } from '../../../src/verbs/assess/result.ts';

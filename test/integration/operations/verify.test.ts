@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { identityOf } from '../../../src/core/chain.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
-import type { LogServer } from '../../../src/log/LogServer.ts';
+import type { LogServer } from '../../../src/log/logServer.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { verify } from '../../../src/verbs/verify/command.ts';

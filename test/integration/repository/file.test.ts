@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { openFileRepository } from '../../../src/repository/file.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { repositoryContract } from '../../contract/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect } from '../../support/snapshots.ts';

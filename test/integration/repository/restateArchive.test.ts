@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { stringify } from 'yaml';
 import { sha256 } from '../../../src/core/canonical.ts';
 import { signedRepository } from '../../../src/engines/signing.ts';
-import { openFileRepository } from '../../../src/repository/file.ts';
-import type { HistoryWriter } from '../../../src/repository/restateRecords/HistoryWriter.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
+import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
 import { newIdentity } from '../../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { runMain } from '../../support/inProcess.ts';

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { openS3Repository } from '../../../src/repository/s3.ts';
+import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';

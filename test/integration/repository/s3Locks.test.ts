@@ -3,12 +3,12 @@ import { DeleteObjectCommand, PutObjectCommand, type S3Client } from '@aws-sdk/c
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { chainDigest } from '../../../src/core/chain.ts';
-import { openFileRepository } from '../../../src/repository/file.ts';
-import type { Repository } from '../../../src/repository/Repository.ts';
-import { lockNewestMoment } from '../../../src/repository/restateRecords/locks.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
+import { lockNewestMoment } from '../../../src/repository/restate/records/locks.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
-import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { longChain, longer } from '../../support/longChains.ts';
 import { describeWith } from '../../support/programs.ts';

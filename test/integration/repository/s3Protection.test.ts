@@ -5,8 +5,8 @@ import {
   PutObjectCommand,
 } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { openS3Repository, type S3Options } from '../../../src/repository/s3.ts';
-import { encryptionProblems } from '../../../src/repository/s3Failures.ts';
+import { encryptionProblems } from '../../../src/repository/backends/s3/failures.ts';
+import { openS3Repository, type S3Options } from '../../../src/repository/backends/s3/s3.ts';
 import { describeWith } from '../../support/programs.ts';
 import { FaultProxy } from '../../support/s3/faultProxy.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';

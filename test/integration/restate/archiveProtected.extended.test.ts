@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { openFileRepository } from '../../../src/repository/file.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { newIdentity } from '../../../src/repository/signed/age.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { needs } from '../../support/programs.ts';

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { openFileRepository } from '../../../src/repository/file.ts';
-import { listed } from '../../../src/repository/Repository.ts';
+import { openFileRepository } from '../../../src/repository/backends/file.ts';
+import { listed } from '../../../src/repository/repository.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
 import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes.ts';

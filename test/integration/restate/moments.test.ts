@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import { LocalNodeControl } from '../../../src/engines/restate/local.ts';
+import { LocalNodeControl } from '../../../src/engines/restate/nodes/local.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { runCli } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { EPOCH_PREFIX } from '../../../src/core/restate/values.ts';
 import { decodeValue, recordIn } from '../../../src/engines/restate/format/flexbuffers.ts';
-import { listProbes } from '../../../src/engines/restate/invocations.ts';
+import { listProbes } from '../../../src/engines/restate/observe/invocations.ts';
 import type {
   ApplicationResult,
   RegistersPlan,

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { NODES, PARTITIONS } from '../../../src/core/restate/values.ts';
 import { decodeNodes, decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
-import { LocalNodeControl, METADATA_DIRECTORY } from '../../../src/engines/restate/local.ts';
+import { LocalNodeControl, METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/local.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { runCli } from '../../support/cli.ts';

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readdir, writeFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { serverProgram } from '../../../src/engines/restate/local.ts';
+import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
 import { describeWith } from '../../support/programs.ts';
 import { REMOTE_BIN, succeeds } from '../../support/remote/processes.ts';
 import { HOST, LOST_HOST, SshHost } from '../../support/remote/sshHost.ts';

@@ -1,6 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { parseConfigText } from '../../../src/config/parse.ts';
 import { sha256 } from '../../../src/core/canonical.ts';
 import {
   decodeAnyRegister,
@@ -13,7 +14,6 @@ import { logTrimSchema } from '../../../src/core/codec/shapes.ts';
 import { DrError, isPortError, PortError } from '../../../src/core/errors.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { serverId } from '../../../src/core/ids.ts';
-import { parseConfigText } from '../../../src/engines/config/parse.ts';
 import { observeCluster } from '../../../src/engines/native/clusterState.ts';
 import { readInventory } from '../../../src/engines/native/inventories.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
@@ -33,14 +33,14 @@ import { inventoryItemSchema } from '../../../src/log/wire/logServer.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { decodeJournal, encodeLine } from '../../../src/plans/runs/store.ts';
+import { saveConfig } from '../../../src/repository/identity.ts';
 import {
   claimSchema,
   decodeLogDocument,
   decodeSigned,
   repositoryIdentitySchema,
   savedConfigSchema,
-} from '../../../src/repository/snapshots/format.ts';
-import { saveConfig } from '../../../src/repository/snapshots/identity.ts';
+} from '../../../src/repository/native/snapshots/format.ts';
 import { planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { observeAdmit } from '../../../src/verbs/admit/observe.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
@@ -48,7 +48,7 @@ import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.
 import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
 import { observeRetire } from '../../../src/verbs/retire/observe.ts';
-import { type AnyPlan, decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
+import { type AnyPlan, decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from 'vitest';
 import { isPortError } from '../../../src/core/errors.ts';
 import { closed, keyOf, signedName, splitName } from '../../../src/repository/signed/names.ts';
-import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
+import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { copyOf, NEW, OLD, publicHalf, STRANGER, signedWorld } from '../../support/forgeries.ts';
 import type { MemoryRepository } from '../../support/memory/repository.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { DrError, PortError, type PortFailure } from '../../../src/core/errors.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import type { Repository } from '../../../src/repository/Repository.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';

@@ -1,4 +1,4 @@
-import { documentKey } from '../../../src/repository/snapshots/format.ts';
+import { documentKey } from '../../../src/repository/native/snapshots/format.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**

@@ -2,7 +2,7 @@ import type { Chain, Entry, Segment } from '../../../src/core/chain.ts';
 import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../../src/core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem } from '../../../src/core/quorum.ts';
-import type { StripePart } from '../../../src/log/LogServer.ts';
+import type { StripePart } from '../../../src/log/logServer.ts';
 import type { Write } from '../../../src/log/server/store.ts';
 import { isEarlier, isSame } from './generations.ts';
 

@@ -1,5 +1,5 @@
 import type { Position, ServerId } from '../../../src/core/ids.ts';
-import type { InventoryItem, LogServer, SealedLoglet, StripePart } from '../../../src/log/LogServer.ts';
+import type { InventoryItem, LogServer, SealedLoglet, StripePart } from '../../../src/log/logServer.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { type Call, failure, type Network } from './network.ts';
 import type { SimProcess } from './simProcess.ts';

@@ -1,5 +1,5 @@
 import type { Chain } from '../../../src/core/chain.ts';
-import type { MetaStore } from '../../../src/log/MetaStore.ts';
+import type { MetaStore } from '../../../src/log/metaStore.ts';
 import type { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { failure, type Network } from './network.ts';
 import type { SimProcess } from './simProcess.ts';

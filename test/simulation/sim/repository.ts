@@ -1,4 +1,4 @@
-import type { Repository } from '../../../src/repository/Repository.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { failure, type Network } from './network.ts';
 import type { SimProcess } from './simProcess.ts';

@@ -16,11 +16,11 @@ import {
 import { isOwn } from '../../../src/core/stripes.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import type { LogletPolicy } from '../../../src/log/client/context.ts';
-import { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
-import type { LogServer } from '../../../src/log/LogServer.ts';
-import type { ChainCache } from '../../../src/log/MetaStore.ts';
-import { ensureRepositoryIdentity } from '../../../src/repository/snapshots/identity.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
+import type { LogServer } from '../../../src/log/logServer.ts';
+import type { ChainCache } from '../../../src/log/metaStore.ts';
+import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';

@@ -1,7 +1,7 @@
 import { PortError } from '../../../src/core/errors.ts';
 import type { Generation } from '../../../src/core/generation.ts';
 import { type ClusterId, type ServerId, storeId } from '../../../src/core/ids.ts';
-import type { LogServer } from '../../../src/log/LogServer.ts';
+import type { LogServer } from '../../../src/log/logServer.ts';
 import { LogServerNode, type NodeOptions } from '../../../src/log/server/node.ts';
 import type { Clock, Random } from '../../../src/system/ports.ts';
 import { MemoryDisk, MemoryLogStore } from './logStore.ts';

@@ -2,7 +2,7 @@ import {
   isRepositoryKey,
   type Repository,
   type RepositoryGuarantees,
-} from '../../../src/repository/Repository.ts';
+} from '../../../src/repository/repository.ts';
 
 /** An in-memory repository. */
 export class MemoryRepository implements Repository {

@@ -8,7 +8,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { CoreV1Api, type Informer, KubeConfig, makeInformer, type V1Pod } from '@kubernetes/client-node';
 import { shellText } from '../../../src/core/commandLine.ts';
-import { serverProgram } from '../../../src/engines/restate/local.ts';
+import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
 import type { ControlPlane } from './controlPlane.ts';
 import { hasExited, startServer, stopServer } from './processes.ts';
 

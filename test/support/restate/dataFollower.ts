@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import type { FollowEvent } from '../../../src/engines/follow/status.ts';
 import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
-import type { FollowEvent } from '../../../src/verbs/backup/follow/status.ts';
 import { eventually } from '../restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;

@@ -3,7 +3,7 @@ import type { RegisterSet } from '../../../src/core/registerSet.ts';
 import type { NodeEvidence, NodeIdent, ScatteredCopy } from '../../../src/core/restate/evidence.ts';
 import { makeLogletId, splitLogletId } from '../../../src/core/restate/loglets.ts';
 import { CHAINS, NODES, type Segment } from '../../../src/core/restate/values.ts';
-import type { RestateCluster } from '../../../src/engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
 import { copy, FINGERPRINT, node, REPLICATION, segment } from './evidence.ts';
 import { standingCluster } from './standingCluster.ts';

@@ -2,19 +2,19 @@ import { encodeTime } from 'ulidx';
 import { expect } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
 import { describeArchive } from '../../../src/engines/restate/archive/summary.ts';
-import type { Repository } from '../../../src/repository/Repository.ts';
-import { SetBackups } from '../../../src/repository/registerSets.ts';
-import { Bases } from '../../../src/repository/restateBases/Bases.ts';
-import type { Base } from '../../../src/repository/restateBases/format.ts';
-import type { HistoryWriter } from '../../../src/repository/restateRecords/HistoryWriter.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
+import { Bases } from '../../../src/repository/restate/bases/bases.ts';
+import type { Base } from '../../../src/repository/restate/bases/format.ts';
+import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
 import {
   applyArchivePrune,
   type PrunePolicy,
   planArchivePrune,
-} from '../../../src/repository/restateRecords/prune.ts';
-import { RecordArchive } from '../../../src/repository/restateRecords/RecordArchive.ts';
-import { verifyArchive } from '../../../src/repository/restateRecords/verify.ts';
-import { RestorePoints } from '../../../src/repository/snapshots/restorePoints.ts';
+} from '../../../src/repository/restate/records/prune.ts';
+import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
+import { verifyArchive } from '../../../src/repository/restate/records/verify.ts';
+import { SetBackups } from '../../../src/repository/restate/registerSets.ts';
+import { RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { MemoryRepository } from '../memory/repository.ts';
 import { realClock } from '../realClock.ts';
 import { appendUpTo, emptyHistory } from '../restateRecords.ts';

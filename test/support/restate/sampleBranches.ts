@@ -1,5 +1,5 @@
-import type { Repository } from '../../../src/repository/Repository.ts';
-import { writeOrigin } from '../../../src/repository/restateBases/origins.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
+import { writeOrigin } from '../../../src/repository/restate/bases/origins.ts';
 import { SampleArchive } from './sampleArchive.ts';
 
 /**

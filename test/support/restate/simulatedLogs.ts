@@ -9,10 +9,10 @@ import {
   NODES,
   type Segment,
 } from '../../../src/core/restate/values.ts';
-import type { ArchiverDeps } from '../../../src/engines/restate/archive/Archiver.ts';
-import type { RecordAccess } from '../../../src/engines/restate/Cluster.ts';
+import type { ArchiverDeps } from '../../../src/engines/restate/archive/archiver.ts';
+import type { RecordAccess } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
-import type { Repository } from '../../../src/repository/Repository.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { type Clock, silentReporter } from '../../../src/system/ports.ts';
 import { realClock } from '../realClock.ts';
 import { FINGERPRINT, node, segment } from './evidence.ts';

@@ -4,7 +4,7 @@ import type { DigestRange, NodeEvidence } from '../../../src/core/restate/eviden
 import { makeLogletId } from '../../../src/core/restate/loglets.ts';
 import type { SignOfLife } from '../../../src/core/restate/signsOfLife.ts';
 import { CHAINS, NODES, type Replication } from '../../../src/core/restate/values.ts';
-import type { RestateCluster } from '../../../src/engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
 import { copy, FINGERPRINT, node, REPLICATION, segment } from './evidence.ts';
 

@@ -1,8 +1,8 @@
 import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { onTestFinished } from 'vitest';
-import type { Repository } from '../../../src/repository/Repository.ts';
-import { openS3Repository } from '../../../src/repository/s3.ts';
-import type { Retention } from '../../../src/repository/s3Failures.ts';
+import type { Retention } from '../../../src/repository/backends/s3/failures.ts';
+import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { MemoryRepository } from '../memory/repository.ts';
 import { collect } from '../snapshots.ts';
 import type { S3 } from './s3.ts';

@@ -4,7 +4,7 @@ import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { Config } from '../../../src/engines/config/config.ts';
+import type { Config } from '../../../src/config/config.ts';
 import { handOverRuns, playbooksDir, RunsDirectory } from '../../../src/plans/runs/directory.ts';
 import { encodeLine, type OpenRun } from '../../../src/plans/runs/store.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';

@@ -10,7 +10,7 @@ import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.t
 import { planReconfigure } from '../../../src/verbs/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { planRetire } from '../../../src/verbs/retire/apply.ts';
-import { decodePlanFile } from '../../../src/verbs/runs/savedPlans.ts';
+import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { planSeal } from '../../../src/verbs/seal/native/apply.ts';
 import { observeSeal } from '../../../src/verbs/seal/native/observe.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';

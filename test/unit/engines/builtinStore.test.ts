@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
-import { BuiltinStore } from '../../../src/engines/restate/builtinStore.ts';
-import type { Call, RestateClient } from '../../../src/engines/restate/client.ts';
+import type { Call, RestateClient } from '../../../src/engines/restate/client/client.ts';
+import { BuiltinStore } from '../../../src/engines/restate/registers/builtinStore.ts';
 import { registersOfThree } from '../../support/restate/standingCluster.ts';
 
 const ADDRESSES = ['n1', 'n2', 'n3'];

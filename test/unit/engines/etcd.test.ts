@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import type { ConfigOverrides } from '../../../src/config/normalize.ts';
+import { parseConfig } from '../../../src/config/parse.ts';
 import { DrError } from '../../../src/core/errors.ts';
-import type { ConfigOverrides } from '../../../src/engines/config/normalize.ts';
-import { parseConfig } from '../../../src/engines/config/parse.ts';
 
 const ID = '0b5f3e0e-6d3e-4a8e-9f5c-2d3f0a1b2c3d';
 const context = {

@@ -2,8 +2,8 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { EtcdAdmin } from '../../../src/engines/etcd/etcdAdmin.ts';
-import type { Closable } from '../../../src/engines/etcd/options.ts';
+import { EtcdAdmin } from '../../../src/engines/metastore/etcd/etcdAdmin.ts';
+import type { Closable } from '../../../src/engines/metastore/etcd/options.ts';
 
 let dir = '';
 beforeAll(async () => {

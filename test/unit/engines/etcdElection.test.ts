@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { EtcdAdmin } from '../../../src/engines/etcd/etcdAdmin.ts';
-import type { Gateway } from '../../../src/engines/etcd/options.ts';
-import { mayServeElsewhere } from '../../../src/verbs/rebuild-metastore/etcd/plan.ts';
+import { EtcdAdmin } from '../../../src/engines/metastore/etcd/etcdAdmin.ts';
+import type { Gateway } from '../../../src/engines/metastore/etcd/options.ts';
+import { mayServeElsewhere } from '../../../src/plans/newMetaStore/plan.ts';
 
 const MEMBERS = [1, 2, 3].map((place) => ({
   name: `m${place}`,

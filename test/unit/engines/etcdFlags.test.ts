@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { memberFlags } from '../../../src/engines/etcd/options.ts';
+import { memberFlags } from '../../../src/engines/metastore/etcd/options.ts';
 
 test.each([
   ['etcd-0.example', '0.0.0.0'],

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import type { ConfigOverrides } from '../../../src/config/normalize.ts';
+import { parseConfig } from '../../../src/config/parse.ts';
+import { parseYaml } from '../../../src/config/problems.ts';
 import { DrError } from '../../../src/core/errors.ts';
-import type { ConfigOverrides } from '../../../src/engines/config/normalize.ts';
-import { parseConfig } from '../../../src/engines/config/parse.ts';
-import { parseYaml } from '../../../src/engines/config/problems.ts';
 
 const context = {
   file: '/etc/vlog/vlog-dr.yaml',

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { CHAINS, RULES } from '../../../src/core/restate/values.ts';
-import type { NodeControl } from '../../../src/engines/restate/Cluster.ts';
-import { observeRestate } from '../../../src/engines/restate/observe.ts';
-import { SetBackups } from '../../../src/repository/registerSets.ts';
+import type { NodeControl } from '../../../src/engines/restate/cluster.ts';
+import { observeRestate } from '../../../src/engines/restate/observe/observe.ts';
+import { SetBackups } from '../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { FINGERPRINT } from '../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../support/restate/standingCluster.ts';

@@ -1,7 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
 import type { PortError } from '../../../src/core/errors.ts';
-import { askedAgain, classifyAccessFailure, translate } from '../../../src/engines/restate/client.ts';
+import { askedAgain, classifyAccessFailure, translate } from '../../../src/engines/restate/client/client.ts';
 
 const failure = (code: number) =>
   translate({ subject: 'GetIdent', changes: false }, Object.assign(new Error('no'), { code, details: 'no' }));

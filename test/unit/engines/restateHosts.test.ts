@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { NodeControl } from '../../../src/engines/restate/Cluster.ts';
-import { observeRestate } from '../../../src/engines/restate/observe.ts';
+import type { NodeControl } from '../../../src/engines/restate/cluster.ts';
+import { observeRestate } from '../../../src/engines/restate/observe/observe.ts';
 import { exists, standingCluster } from '../../support/restate/standingCluster.ts';
 
 test('when all nodes have the same `base-dir`, the local directory is attributed only to the node that owns it', async () => {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import type { RestateClient } from '../../../src/engines/restate/client.ts';
-import { askTables, readReplicas } from '../../../src/engines/restate/sql.ts';
+import type { RestateClient } from '../../../src/engines/restate/client/client.ts';
+import { askTables, readReplicas } from '../../../src/engines/restate/client/sql.ts';
 
 /** The reply of a Restate 1.7 node to `SELECT * FROM partition_state`, for two partitions on three nodes. */
 const RECORDED = readFileSync(new URL('../../support/restate/partitionState.arrow', import.meta.url));

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { metaStoreAt } from '../../../src/engines/config/normalize.ts';
-import { findZooKeeperProblems } from '../../../src/engines/config/zookeeperMetaStore.ts';
-import { findZooKeeper } from '../../../src/engines/zookeeper/server.ts';
+import { metaStoreAt } from '../../../src/config/normalize.ts';
+import { findZooKeeperProblems } from '../../../src/config/zookeeperMetaStore.ts';
+import { findZooKeeper } from '../../../src/engines/metastore/zookeeper/server.ts';
 import { findZooKeeperUrlProblem, parseZooKeeperUrl } from '../../../src/log/zookeeper/address.ts';
 import { readDigestAuth } from '../../../src/log/zookeeper/credentials.ts';
 

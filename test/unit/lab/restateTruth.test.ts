@@ -3,7 +3,7 @@ import { findAllowance, judgeRecovery } from '../../../src/lab/drill/restateTrut
 import { type Claims, PROVEN } from '../../../src/lab/drill/truth.ts';
 import type { Judgement } from '../../../src/lab/sandbox/restate/bank/judge.ts';
 import type { Payment } from '../../../src/lab/sandbox/restate/bank/ledger.ts';
-import type { AnyPlan } from '../../../src/verbs/runs/savedPlans.ts';
+import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
 
 const ACCEPTED = { verdict: 'unproven', loss: 'as stated' } as const;
 const payment = { id: 'p1', acknowledgedAt: 7_500 } as Payment;

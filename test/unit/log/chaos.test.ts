@@ -3,7 +3,7 @@ import { chainProblems } from '../../../src/core/chain.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import { DrError, PortError } from '../../../src/core/errors.ts';
 import type { AppendResult } from '../../../src/log/client/appendQueue.ts';
-import type { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 

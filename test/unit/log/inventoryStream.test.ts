@@ -5,7 +5,7 @@ import { toJson } from '../../../src/core/codec/common.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
 import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
 import { isPortError } from '../../../src/core/errors.ts';
-import type { InventoryItem } from '../../../src/log/LogServer.ts';
+import type { InventoryItem } from '../../../src/log/logServer.ts';
 import {
   decodeInventory,
   encodeInventoryItem,

@@ -3,7 +3,7 @@ import { type Chain, lastSegment, type SnapshotPolicy } from '../../../src/core/
 import { DrError, PortError } from '../../../src/core/errors.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { recoveryId, serverId } from '../../../src/core/ids.ts';
-import type { MetaStore } from '../../../src/log/MetaStore.ts';
+import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 

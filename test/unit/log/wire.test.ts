@@ -3,7 +3,7 @@ import { expect, expectTypeOf, test } from 'vitest';
 import type { z } from 'zod';
 import { crc32c } from '../../../src/core/codec/common.ts';
 import { isPortError } from '../../../src/core/errors.ts';
-import type { AppendOutcome, InventoryItem, Refusal, SealedLoglet } from '../../../src/log/LogServer.ts';
+import type { AppendOutcome, InventoryItem, Refusal, SealedLoglet } from '../../../src/log/logServer.ts';
 import { decodeFrame, encodeFrame } from '../../../src/log/wire/frames.ts';
 import type {
   appendOutcomeSchema,

@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from 'vitest';
-import type { Repository } from '../../../src/repository/Repository.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import type { PrivateKey } from '../../../src/repository/signed/key.ts';
-import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
+import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import {
   copyOf,
   NEW,

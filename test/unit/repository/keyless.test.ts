@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
 import { readRepository } from '../../../src/engines/native/inventories.ts';
-import { probeRepository, type Repository } from '../../../src/repository/Repository.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import { probeRepository, type Repository } from '../../../src/repository/repository.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { keyless } from '../../../src/repository/signed/keyless.ts';
-import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect } from '../../support/snapshots.ts';

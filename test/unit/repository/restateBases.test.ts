@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
 import { PARTITIONS } from '../../../src/core/restate/values.ts';
-import { takeBase } from '../../../src/engines/restate/base.ts';
+import { takeBase } from '../../../src/engines/restate/backup/base.ts';
 import { encodePartitionTable } from '../../../src/engines/restate/format/encode.ts';
-import { publishSnapshots, stageSnapshots } from '../../../src/engines/restate/revive/snapshots.ts';
-import { Bases } from '../../../src/repository/restateBases/Bases.ts';
-import { type Base, CHUNK_BYTES, listFiles } from '../../../src/repository/restateBases/format.ts';
+import { publishSnapshots, stageSnapshots } from '../../../src/engines/restate/restore/snapshots.ts';
+import { Bases } from '../../../src/repository/restate/bases/bases.ts';
+import { type Base, CHUNK_BYTES, listFiles } from '../../../src/repository/restate/bases/format.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { realClock } from '../../support/realClock.ts';

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { originKey } from '../../../src/repository/restateBases/origins.ts';
+import { originKey } from '../../../src/repository/restate/bases/origins.ts';
 import {
   applyBranchesPrune,
   type BranchesPolicy,
   planBranchesPrune,
-} from '../../../src/repository/restateRecords/pruneBranches.ts';
+} from '../../../src/repository/restate/records/pruneBranches.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { LATER, SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { addBranch } from '../../support/restate/sampleBranches.ts';

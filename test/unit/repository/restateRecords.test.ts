@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { findDamage } from '../../../src/repository/checks/content.ts';
-import { encodeRecordObject, readRecordObject } from '../../../src/repository/restateRecords/format.ts';
-import type { HistoryWriter } from '../../../src/repository/restateRecords/HistoryWriter.ts';
-import { RecordArchive } from '../../../src/repository/restateRecords/RecordArchive.ts';
-import { encodeRun } from '../../../src/repository/restateRecords/runs.ts';
+import { encodeRecordObject, readRecordObject } from '../../../src/repository/restate/records/format.ts';
+import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
+import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
+import { encodeRun } from '../../../src/repository/restate/records/runs.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import {
   appendUpTo,

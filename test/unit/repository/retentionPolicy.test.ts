@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { writeUnlisted } from '../../../src/engines/restate/revive/unlisted.ts';
+import { writeUnlisted } from '../../../src/engines/restate/restore/unlisted.ts';
 import { type FollowerPolicy, FollowerRetention } from '../../../src/engines/retention.ts';
 import {
   listRetentionKeys,

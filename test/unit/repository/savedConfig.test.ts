@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { collect, fixedParts } from '../../support/snapshots.ts';
 

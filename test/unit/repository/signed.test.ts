@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Repository } from '../../../src/repository/Repository.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { ageKeys, newIdentity } from '../../../src/repository/signed/age.ts';
-import { EncryptedRepository } from '../../../src/repository/signed/EncryptedRepository.ts';
+import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';
 import { PrivateKey, PublicKey } from '../../../src/repository/signed/key.ts';
-import { SignedRepository } from '../../../src/repository/signed/SignedRepository.ts';
+import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { listRetained, retainObjects } from '../../../src/verbs/keys/revoke.ts';
 import { repositoryContract } from '../../contract/repository.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Repository } from '../../../src/repository/Repository.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { answerTogether } from '../../../src/system/answerTogether.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';

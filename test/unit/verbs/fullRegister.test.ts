@@ -3,7 +3,7 @@ import { type Chain, identityOf, lastSegment } from '../../../src/core/chain.ts'
 import { encodeRegister } from '../../../src/core/codec/chain.ts';
 import { changeChain } from '../../../src/engines/native/currentRegister.ts';
 import { storesOf } from '../../../src/log/loglets/kinds.ts';
-import type { MetaStore } from '../../../src/log/MetaStore.ts';
+import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { withMethods } from '../../../src/system/ports.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { rebuildText } from '../../../src/verbs/rebuild-metastore/native/text.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { logId } from '../../../src/core/ids.ts';
-import type { VirtualLog } from '../../../src/log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

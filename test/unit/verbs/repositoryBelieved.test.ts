@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Repository } from '../../../src/repository/Repository.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import type { Repository } from '../../../src/repository/repository.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';

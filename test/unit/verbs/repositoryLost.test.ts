@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
-import { Snapshots } from '../../../src/repository/snapshots/Snapshots.ts';
+import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { backupNow } from '../../../src/verbs/backup/command.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';

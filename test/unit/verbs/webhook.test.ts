@@ -4,9 +4,9 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, expect, test } from 'vitest';
 import { Options } from '../../../src/cli/options.ts';
+import { openWebhook } from '../../../src/cli/webhook.ts';
 import { ping } from '../../../src/serve.ts';
 import type { App } from '../../../src/verbs/app.ts';
-import { openWebhook } from '../../../src/verbs/assess/webhook.ts';
 
 const cleanUps: (() => void)[] = [];
 afterEach(() => {

@@ -1,8 +1,8 @@
 import { PortError } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
-import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { steadyClock } from '../../../system/ports.ts';
-import { Archiver, type ArchiverDeps } from './Archiver.ts';
+import { Archiver, type ArchiverDeps } from './archiver.ts';
 
 export interface ArchivedNow {
   readonly archive: RecordArchive;

@@ -3,9 +3,9 @@ import { ignorePortError, isPortError } from '../../../core/errors.ts';
 import { findExtent, isContinuedBy, type LogExtent } from '../../../core/restate/history.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuiltLog.ts';
 import { type ArchivedTail, heldSpans, type SetEvidence } from '../../../core/restate/setEvidence.ts';
-import type { HistoryReader } from '../../../repository/restateRecords/HistoryReader.ts';
-import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
-import type { RecordAccess } from '../Cluster.ts';
+import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import type { RecordAccess } from '../cluster.ts';
 
 export interface TailSearch {
   readonly archive: RecordArchive;

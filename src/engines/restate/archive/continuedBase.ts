@@ -1,9 +1,9 @@
 import { DrError } from '../../../core/errors.ts';
 import { findExtent, type History } from '../../../core/restate/history.ts';
-import type { Base } from '../../../repository/restateBases/format.ts';
-import { isTakenDuring } from '../../../repository/restateRecords/moments.ts';
-import { continuesBase } from '../../../repository/restateRecords/restorable.ts';
-import { type BaseDeps, takeBase } from '../base.ts';
+import type { Base } from '../../../repository/restate/bases/format.ts';
+import { isTakenDuring } from '../../../repository/restate/records/moments.ts';
+import { continuesBase } from '../../../repository/restate/records/restorable.ts';
+import { type BaseDeps, takeBase } from '../backup/base.ts';
 import { RollbackGuard } from './rollbacks.ts';
 
 /**

@@ -1,14 +1,14 @@
 import { DrError, ignorePortError, PortError } from '../../../core/errors.ts';
 import { findExtent } from '../../../core/restate/history.ts';
-import type { BaseLog, BaseSnapshot } from '../../../repository/restateBases/format.ts';
-import type { HistoryReader } from '../../../repository/restateRecords/HistoryReader.ts';
-import { readSnapshotTime } from '../../../repository/restateRecords/moments.ts';
-import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import type { BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import { readSnapshotTime } from '../../../repository/restate/records/moments.ts';
+import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
-import { type ClusterView, ClusterWatch, type WatchDeps } from './ClusterWatch.ts';
-import { LogTailer, type TailerDeps } from './LogTailer.ts';
+import { type ClusterView, ClusterWatch, type WatchDeps } from './clusterWatch.ts';
+import { LogTailer, type TailerDeps } from './logTailer.ts';
 
 /** The node that stamped a record and the node that took a snapshot may disagree by this much. */
 const TOLERANCE_MS = 1_000;

@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { positionSchema } from '../../../core/codec/common.ts';
 import { isFollowed } from '../../../core/restate/history.ts';
-import { KnownDamage } from '../../../repository/checks/KnownDamage.ts';
-import { ArchiveCheck } from '../../../repository/restateRecords/check.ts';
-import type { ArchiveProblem } from '../../../repository/restateRecords/format.ts';
-import type { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { ArchiveCheck } from '../../../repository/restate/records/check.ts';
+import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
+import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 
 /** A follower that is further behind than this raises an alarm, and `assess` reports it. */
 export const MAX_LAG_MS = 60_000;

@@ -1,5 +1,5 @@
 import { NODES } from '../../../core/restate/values.ts';
-import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchNodes } from '../../../engines/restate/format/encode.ts';
 import { createPoint } from '../../../verbs/restore-point/create.ts';

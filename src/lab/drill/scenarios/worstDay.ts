@@ -1,7 +1,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { Options } from '../../../cli/options.ts';
-import { clusterIdIn } from '../../../engines/config/config.ts';
-import { cachedNodes } from '../../../engines/restate/identity.ts';
+import { clusterIdIn } from '../../../config/config.ts';
+import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { initCommand } from '../../../verbs/init/command.ts';
 import { paths } from '../../sandbox/layout.ts';

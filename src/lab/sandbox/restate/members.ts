@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
-import { serverProgram } from '../../../engines/restate/local.ts';
-import { connectTo } from '../../../engines/restate/localEvidence.ts';
+import { serverProgram } from '../../../engines/restate/nodes/local.ts';
+import { connectTo } from '../../../engines/restate/nodes/localEvidence.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { describeEtcdMember, startEtcdMember } from '../etcd.ts';
 import { metaStoreDataOf, paths, requireMember, type Sandbox, type Startable, urlOf } from '../layout.ts';

@@ -1,6 +1,6 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import { CHAINS, type Chains } from '../../../core/restate/values.ts';
-import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import type { Clock } from '../../../system/ports.ts';
 

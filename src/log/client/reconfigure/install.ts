@@ -9,8 +9,8 @@ import {
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { DrError, isPortError, type PortError } from '../../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../../core/generation.ts';
-import { wrongRepository } from '../../../repository/snapshots/read.ts';
-import type { MetaStore } from '../../MetaStore.ts';
+import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
+import type { MetaStore } from '../../metaStore.ts';
 import { metaStoreFailed } from '../chainView.ts';
 import { type LogContext, type LogSnapshots, pause } from '../context.ts';
 import { SEALED } from './provision.ts';

@@ -4,8 +4,8 @@ import type { ServerId, StoreId } from '../../../core/ids.ts';
 import type { LogletState, LogTrim } from '../../../core/logletState.ts';
 import { judgeStores, type SiblingCheck, type StoreReport } from '../../../core/siblingCheck.ts';
 import { askAll } from '../../askAll.ts';
-import type { LogServer } from '../../LogServer.ts';
 import type { Copy } from '../../loglets/stores.ts';
+import type { LogServer } from '../../logServer.ts';
 import type { LogContext } from '../context.ts';
 import { showsUnsealed } from '../finality.ts';
 

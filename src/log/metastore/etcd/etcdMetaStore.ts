@@ -9,7 +9,7 @@ import {
   type RegisterLimit,
   requiredRoom,
 } from '../../../core/registerSize.ts';
-import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../MetaStore.ts';
+import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { holds, orDamaged } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
 import { EtcdGateway, type GatewayOptions } from './gateway.ts';

@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { PortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import { inFillOrder } from '../../../core/restate/values.ts';
-import type { MetaStoreHealth } from '../../MetaStore.ts';
-import { type PutOutcome, type RegisterStore, readUntilStable } from '../../RegisterStore.ts';
+import type { MetaStoreHealth } from '../../metaStore.ts';
+import { type PutOutcome, type RegisterStore, readUntilStable } from '../../registerStore.ts';
 import { translate, translated } from './failures.ts';
 import {
   type Compare,

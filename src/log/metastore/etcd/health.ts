@@ -3,7 +3,7 @@ import { messageOf } from '../../../core/errors.ts';
 import type { Room } from '../../../core/logletState.ts';
 import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
-import type { MetaStoreHealth } from '../../MetaStore.ts';
+import type { MetaStoreHealth } from '../../metaStore.ts';
 import { isFromLearner } from './failures.ts';
 import { type EtcdGateway, emptyRequest, memberListReply, type Status } from './gateway.ts';
 

@@ -1,6 +1,6 @@
 import type { Chain, ChainIdentity } from '../../../core/chain.ts';
 import { ignorePortError, isPortError, messageOf, PortError } from '../../../core/errors.ts';
-import type { CompareAndSetOutcome } from '../../MetaStore.ts';
+import type { CompareAndSetOutcome } from '../../metaStore.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import { holds } from '../sameCluster.ts';
 import { newReceipt, PATHS, type Receipt, type ZooKeeperRegisters } from './registers.ts';

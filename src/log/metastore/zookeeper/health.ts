@@ -1,5 +1,5 @@
 import { messageOf } from '../../../core/errors.ts';
-import type { MetaStoreHealth } from '../../MetaStore.ts';
+import type { MetaStoreHealth } from '../../metaStore.ts';
 import { formatServer, type ZooKeeperServer } from '../../zookeeper/address.ts';
 import type { ServerStatus } from '../../zookeeper/serverStatus.ts';
 

@@ -7,7 +7,7 @@ import {
   encodeWithin,
   type RegisterLimit,
 } from '../../../core/registerSize.ts';
-import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../MetaStore.ts';
+import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { formatServer } from '../../zookeeper/address.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import { type SessionOptions, ZooKeeperSession } from '../../zookeeper/session.ts';

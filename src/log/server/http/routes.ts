@@ -9,7 +9,7 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { Answer, SealedLoglet, StripePart } from '../../LogServer.ts';
+import type { Answer, SealedLoglet, StripePart } from '../../logServer.ts';
 import type { Outcome } from '../../serving/access.ts';
 import { type CallReply, sendBatch } from '../../serving/batch.ts';
 import { BadRequest, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';

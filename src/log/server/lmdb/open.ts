@@ -10,7 +10,7 @@ import type { ServerStatus } from '../../../core/logletState.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
 import type { Random } from '../../../system/ports.ts';
 import { identifySelf, isAlive, type ProcessIdentity } from '../../../system/processes.ts';
-import type { InventoryItem, LogServer } from '../../LogServer.ts';
+import type { InventoryItem, LogServer } from '../../logServer.ts';
 import { listInventory } from '../inventory.ts';
 import { type ReadRequest, read } from '../machine/read.ts';
 import type { LogStore, ServerRecord } from '../store.ts';

@@ -1,6 +1,5 @@
 import type { Database, RootDatabase } from 'lmdb';
 import { z } from 'zod';
-import { upgradeDamageLists } from '../../../compat/formats/logServer.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/chain.ts';
 import { SHARED_PLACEMENT } from '../../../core/codec/chain.ts';
@@ -25,6 +24,7 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
+import { upgradeDamageLists } from '../../wire/earlierReplies.ts';
 import type { LogletRecord, LogStore, ServerRecord, View } from '../store.ts';
 import { ignoreCorruption } from '../store.ts';
 

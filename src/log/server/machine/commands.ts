@@ -10,7 +10,7 @@ import {
 } from '../../../core/generation.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogletState, LogTrim } from '../../../core/logletState.ts';
-import type { Answer, LogServer, Refusal, SealedLoglet } from '../../LogServer.ts';
+import type { Answer, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
 import type { JsonBody } from '../../wire/logServer.ts';
 import type { CheckedRecord, LogletRecord, ServerRecord, View, Write } from '../store.ts';
 import { ignoreCorruption } from '../store.ts';

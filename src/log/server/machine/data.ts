@@ -6,7 +6,7 @@ import { descriptorDigest } from '../../../core/descriptor.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { isOwn, separateStripes, storedStripes } from '../../../core/stripes.ts';
-import type { Refusal } from '../../LogServer.ts';
+import type { Refusal } from '../../logServer.ts';
 import { entryOf, type LogletRecord, type View, type Write } from '../store.ts';
 import {
   begun,

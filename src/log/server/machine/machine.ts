@@ -4,7 +4,7 @@ import { compareGenerations, type Generation, sameGeneration } from '../../../co
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { CloseRecord, LogTrim } from '../../../core/logletState.ts';
 import { storedStripes } from '../../../core/stripes.ts';
-import type { Refusal, SealedLoglet } from '../../LogServer.ts';
+import type { Refusal, SealedLoglet } from '../../logServer.ts';
 import type { LogletRecord, View, Write } from '../store.ts';
 import { ignoreCorruption } from '../store.ts';
 import {

@@ -4,7 +4,7 @@ import { crc32c } from '../../../core/codec/common.ts';
 import { smallest } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { Answer, EntriesDigest, LogServer, Refusal, SealedLoglet } from '../../LogServer.ts';
+import type { Answer, EntriesDigest, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
 import { entryOf, type LogletRecord, type View } from '../store.ts';
 import { answerFor, notProvisioned, stateOf } from './commands.ts';
 

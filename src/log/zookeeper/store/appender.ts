@@ -3,7 +3,7 @@ import { attempt, ignorePortError, isPortError, PortError } from '../../../core/
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { retry } from '../../../system/retry.ts';
-import type { AppendOutcome, Refusal } from '../../LogServer.ts';
+import type { AppendOutcome, Refusal } from '../../logServer.ts';
 import { encodeRecord } from '../../server/lmdb/records.ts';
 import type { Operation } from '../operations.ts';
 import { type Chunk, Chunks, ENTRY_HEADER_BYTES, encodeChunks, REQUEST_BYTES } from './chunks.ts';

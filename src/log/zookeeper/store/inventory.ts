@@ -4,7 +4,7 @@ import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
-import type { InventoryItem } from '../../LogServer.ts';
+import type { InventoryItem } from '../../logServer.ts';
 import type { EntryCheck } from '../../server/inventory.ts';
 import { stateOf } from '../../server/machine/commands.ts';
 import { type CheckedRecord, ignoreCorruption, type LogletRecord } from '../../server/store.ts';

@@ -1,6 +1,6 @@
 import type { LogletId } from '../../../core/ids.ts';
 import type { Clock } from '../../../system/ports.ts';
-import type { PausedLoglet, Refusal } from '../../LogServer.ts';
+import type { PausedLoglet, Refusal } from '../../logServer.ts';
 import { enterData, notProvisioned, type Step } from '../../server/machine/commands.ts';
 import type { LogletRecord, Write } from '../../server/store.ts';
 import type { FetchedView } from './view.ts';

@@ -4,10 +4,10 @@ import type { ClusterState } from '../../../core/findings/clusterState.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import { listed, logsText } from '../../../core/logNames.ts';
+import { listOf } from '../../../core/text.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
-import { listOf } from '../../../plans/text.ts';
-import type { LogArchive } from '../../../repository/data/LogArchive.ts';
-import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Assessment } from '../result.ts';
 
 /**

@@ -12,10 +12,10 @@ import { recoveryId, type ServerId } from '../../../core/ids.ts';
 import { byName } from '../../../core/logNames.ts';
 import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
-import { planAdmit } from '../../admit/apply.ts';
-import { planFence } from '../../fence/apply.ts';
-import { isRebuildNeeded } from '../../rebuild-metastore/native/plan.ts';
-import { planRepair } from '../../repair/native/apply.ts';
+import { planAdmit } from '../../admit/index.ts';
+import { planFence } from '../../fence/index.ts';
+import { isRebuildNeeded } from '../../rebuild-metastore/index.ts';
+import { planRepair } from '../../repair/index.ts';
 import type { Assessment } from '../result.ts';
 
 interface Proposal {

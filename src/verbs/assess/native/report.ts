@@ -1,9 +1,8 @@
 import { coverageOf } from '../../../core/archive.ts';
 import { type Chain, versionsBehind } from '../../../core/chain.ts';
-import { largest } from '../../../core/compare.ts';
 import { describeDurability } from '../../../core/durability.ts';
 import { isRunningUnseen } from '../../../core/evidence.ts';
-import { commandFor, groupByCause } from '../../../core/findings/causes.ts';
+import { groupByCause, reportFinding } from '../../../core/findings/causes.ts';
 import {
   type ClusterState,
   findLaterCopies,
@@ -13,18 +12,22 @@ import {
   type ServerView,
   withoutMetaStore,
 } from '../../../core/findings/clusterState.ts';
-import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
+import type { Finding } from '../../../core/findings/finding.ts';
 import { severityOf } from '../../../core/findings/findings.ts';
-import { computeMargin, type LastLoglet, type Margin } from '../../../core/findings/lastLoglet.ts';
+import {
+  computeMargin,
+  type LastLoglet,
+  lowerBound,
+  type Margin,
+} from '../../../core/findings/lastLoglet.ts';
 import { lossNow } from '../../../core/findings/service.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { chainsOf } from '../../../core/reconstruct/order.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
-import { committedLowerBound, tailAnswer } from '../../../core/tail.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import type { Sequencers } from '../../../engines/native/clusterState.ts';
-import { listStoredSegments } from '../../../repository/checks/DataCheck.ts';
-import type { LogArchive } from '../../../repository/data/LogArchive.ts';
+import { listStoredSegments } from '../../../repository/checks/dataCheck.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 
 interface ReportInput {
@@ -173,21 +176,6 @@ function worstBackup(logs: readonly AssessedLog[]): Assessment['backup'] {
   return worst?.backup ?? { lastVersion: null, behind: null, ageSeconds: null };
 }
 
-export function reportFinding(finding: Finding): Assessment['findings'][number] {
-  const { code, message, logId, logletId, serverIds, sides } = finding;
-  return {
-    severity: severityOf(finding),
-    code,
-    message,
-    playbook: finding.playbook ?? EXPLAINED[code].playbook ?? null,
-    next: commandFor(finding),
-    ...(logId !== undefined && { logId }),
-    ...(logletId !== undefined && { logletId }),
-    ...(serverIds !== undefined && { servers: serverIds }),
-    ...(sides !== undefined && { sides }),
-  };
-}
-
 /** How much of a log's entries the repository has, judging by object names. */
 interface DataStanding {
   /** The repository has every entry from the trim point up to this position. */
@@ -263,15 +251,4 @@ function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail | und
   if (last.live.length === 0 && last.info.segment?.loss === undefined) return undefined;
   const tail = acknowledged.get(last.info.logletId);
   return tail === undefined ? { tail: lowerBound(last), kind: 'lowerBound' } : { tail, kind: 'acknowledged' };
-}
-
-/** Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged. */
-export function lowerBound({ info, live }: LastLoglet): Position {
-  const answers = live.map(({ serverId, state }) => tailAnswer(serverId, state));
-  const { durability } = info;
-  const onQuorum =
-    durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers);
-  const bound = answers.map((answer) => answer.knownCommitted).reduce(largest, onQuorum);
-  const end = info.segment?.loss?.from;
-  return end !== undefined && end < bound ? end : bound;
 }

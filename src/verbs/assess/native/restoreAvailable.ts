@@ -1,12 +1,12 @@
-import { momentText } from '../../../cli/text.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterState } from '../../../core/findings/clusterState.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
+import { momentText } from '../../../core/text.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
-import type { Repository } from '../../../repository/Repository.ts';
-import type { RestorePoint } from '../../../repository/snapshots/restorePoint.ts';
-import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import type { RestorePoint } from '../../../repository/restorePoint.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 
 /** Recommends the restore to a cluster without logs, if the repository has a point of an earlier one with its name. */
 export async function findRestoreAvailable(cluster: Cluster, state: ClusterState): Promise<Finding[]> {

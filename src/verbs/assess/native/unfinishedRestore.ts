@@ -5,8 +5,8 @@ import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
-import type { Repository } from '../../../repository/Repository.ts';
-import { RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
 
 /** Findings on a log that the restore has begun. Resuming the restore clears them. */
 const HALF_DONE: ReadonlySet<FindingCode> = new Set(['LOG_STUCK_SEALED', 'LOG_NOT_ACTIVATED']);

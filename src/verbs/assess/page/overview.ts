@@ -1,4 +1,4 @@
-import { durationText } from '../../../cli/text.ts';
+import { durationText } from '../../../core/text.ts';
 import type { AssessedServer, Assessment } from '../result.ts';
 import { html, inline, type Markup, type Tone } from './markup.ts';
 

@@ -1,5 +1,5 @@
-import { durationText, momentText } from '../../../cli/text.ts';
 import { describeService } from '../../../core/findings/service.ts';
+import { durationText, momentText } from '../../../core/text.ts';
 import { intervals, names, versionsText } from '../../../plans/text.ts';
 import { takingText } from '../logText.ts';
 import { logPicture } from '../picture.ts';

@@ -1,16 +1,16 @@
-import { durationText, momentText } from '../../../cli/text.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { FindingCode } from '../../../core/findings/finding.ts';
+import { durationText, momentText } from '../../../core/text.ts';
 import {
   describeArchive,
   describeGaps,
   describeRollback,
   MAX_LAG_MS,
 } from '../../../engines/restate/archive/summary.ts';
-import { ClusterClock, type ClusterClockDeps } from '../../../engines/restate/ClusterClock.ts';
-import type { Repository } from '../../../repository/Repository.ts';
-import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import { ClusterClock, type ClusterClockDeps } from '../../../engines/restate/client/clusterClock.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { Assessment } from '../result.ts';
 import { findUnrestorable } from '../testRestore.ts';
 import type { Checks, Found, RestateState } from './state.ts';

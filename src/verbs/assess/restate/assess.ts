@@ -14,8 +14,8 @@ import {
   observeRestate,
   type RestateDeps,
   type RestateObservation,
-} from '../../../engines/restate/observe.ts';
-import { outdatedStore } from '../../../engines/restate/observeLogs.ts';
+} from '../../../engines/restate/observe/observe.ts';
+import { outdatedStore } from '../../../engines/restate/observe/observeLogs.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { newestPoint } from '../newestPoint.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';

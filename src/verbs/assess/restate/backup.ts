@@ -4,7 +4,7 @@ import type { FindingCode } from '../../../core/findings/finding.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { ClusterIdentity } from '../../../core/restate/nodeTable.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
-import type { SetBackups } from '../../../repository/registerSets.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Assessment } from '../result.ts';
 
 /** Compares the newest backup with the registers. `lastVersion` refers to the chains, and `behind` to all registers. */

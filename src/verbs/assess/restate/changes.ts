@@ -1,6 +1,6 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { NodeIdent, ReplicaStatus } from '../../../core/restate/evidence.ts';
-import type { RestateContext, RestateObservation } from '../../../engines/restate/observe.ts';
+import type { RestateContext, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 
 const POLL_MS = 250;
 

@@ -1,19 +1,18 @@
-import { momentText } from '../../../cli/text.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import type { FindingCode } from '../../../core/findings/finding.ts';
 import { listed, logsText } from '../../../core/logNames.ts';
 import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../core/restate/remains.ts';
+import { listOf, momentText } from '../../../core/text.ts';
 import {
   type BackedUp,
   listCurrentClusters,
   orUnreadable,
   readBackedUp,
   summarizeBackups,
-} from '../../../engines/restate/backedUp.ts';
-import { cachedNodes } from '../../../engines/restate/identity.ts';
-import type { RestateDeps, RestateObservation } from '../../../engines/restate/observe.ts';
-import { isMarkedLost, observeRemains } from '../../../engines/restate/remains.ts';
-import { listOf } from '../../../plans/text.ts';
+} from '../../../engines/restate/backup/backedUp.ts';
+import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
+import type { RestateDeps, RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { isMarkedLost, observeRemains } from '../../../engines/restate/observe/remains.ts';
 import type { ReportedFinding } from '../result.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';

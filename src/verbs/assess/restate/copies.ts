@@ -5,9 +5,9 @@ import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, PARTITIONS, type Replication, toServerId } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, listRunning, type StalledReplica } from '../../../core/restate/workingCopies.ts';
-import type { RestateContext, RestateObservation } from '../../../engines/restate/observe.ts';
-import { watchReplicas } from '../../../engines/restate/replicaProgress.ts';
-import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/snapshotHealth.ts';
+import type { RestateContext, RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { watchReplicas } from '../../../engines/restate/observe/replicaProgress.ts';
+import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/observe/snapshotHealth.ts';
 import type { AssessedLog } from '../result.ts';
 
 export interface PartitionCopies {

@@ -8,7 +8,7 @@ import { listed } from '../../../core/logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { describeNonVoters } from '../../../core/voters.ts';
-import { NO_LEADER } from '../../../engines/restate/observe.ts';
+import { NO_LEADER } from '../../../engines/restate/observe/observe.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
 import { ARCHIVE_CHECKS } from './archive.ts';
 import { COPY_CHECKS } from './copyFindings.ts';

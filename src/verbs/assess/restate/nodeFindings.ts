@@ -1,7 +1,7 @@
+import { normalAddress } from '../../../config/restateAddresses.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import { listed } from '../../../core/logNames.ts';
-import { normalAddress } from '../../../engines/restate/addresses.ts';
 import type { AssessedServer } from '../result.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 

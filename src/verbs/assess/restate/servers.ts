@@ -8,10 +8,10 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { describeSign, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import { NODES, toServerId } from '../../../core/restate/values.ts';
 import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
-import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { formatIncarnation } from '../../../engines/restate/format/flexbuffers.ts';
-import { cachedNodes, checkMetadataAddresses } from '../../../engines/restate/identity.ts';
-import type { RestateObservation } from '../../../engines/restate/observe.ts';
+import { cachedNodes, checkMetadataAddresses } from '../../../engines/restate/observe/identity.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import type { AssessedServer } from '../result.ts';
 
 export interface NodeInfo {

@@ -8,7 +8,7 @@ import type { Cluster } from '../../../engines/native/cluster.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { observe } from '../../../engines/native/observe.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
-import type { MetaStore } from '../../../log/MetaStore.ts';
+import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';

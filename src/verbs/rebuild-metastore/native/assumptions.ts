@@ -5,7 +5,8 @@ import { listed } from '../../../core/logNames.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import { joined } from '../../../core/reconstruct/segments.ts';
-import { listOf, ranges, unsignedAssumption } from '../../../plans/text.ts';
+import { listOf } from '../../../core/text.ts';
+import { ranges, unsignedAssumption } from '../../../plans/text.ts';
 import type { LogPlan } from './schema.ts';
 
 /** The plan of one log, and the parts of its reconstruction that no evidence can confirm. */

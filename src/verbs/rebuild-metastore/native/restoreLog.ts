@@ -20,7 +20,7 @@ import { type ExtraEvidence, observe } from '../../../engines/native/observe.ts'
 import { describeReplies, type Reply } from '../../../log/askAll.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { sealOn } from '../../../log/loglets/stores.ts';
-import type { MetaStore } from '../../../log/MetaStore.ts';
+import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Applying, WriteLines } from '../../../plans/flow.ts';
 import {
   forLog,

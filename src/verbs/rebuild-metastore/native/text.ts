@@ -1,5 +1,4 @@
 import type { Typed } from '../../../cli/app.ts';
-import type { Advice } from '../../../cli/text.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
@@ -8,6 +7,8 @@ import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
+import type { Advice } from '../../../core/text.ts';
+import { listOf } from '../../../core/text.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
 import {
@@ -17,7 +18,6 @@ import {
   holdingText,
   interval,
   intervals,
-  listOf,
   MOST_IN_FULL,
   names,
   nodesetText,

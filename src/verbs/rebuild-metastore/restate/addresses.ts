@@ -1,10 +1,10 @@
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { newAddress } from '../../../core/restate/movedNodes.ts';
 import { NODES, toServerId } from '../../../core/restate/values.ts';
-import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchNodes } from '../../../engines/restate/format/encode.ts';
-import { identAt } from '../../../engines/restate/nodeControl.ts';
+import { identAt } from '../../../engines/restate/nodes/nodeControl.ts';
 import type { RegistersPlan } from './schema.ts';
 
 /**

@@ -6,7 +6,7 @@ import {
   listPinnedToLostDeployments,
   type PendingCall,
   readStatuses,
-} from '../../../engines/restate/invocations.ts';
+} from '../../../engines/restate/observe/invocations.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { StepResult, type Steps, stepResult } from '../../../plans/steps.ts';
 import { retry } from '../../../system/retry.ts';

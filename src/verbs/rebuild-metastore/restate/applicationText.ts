@@ -1,6 +1,5 @@
-import { momentText } from '../../../cli/text.ts';
 import type { NamedInvocation } from '../../../core/restate/records.ts';
-import { listOf } from '../../../plans/text.ts';
+import { listOf, momentText } from '../../../core/text.ts';
 import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
 
 /** Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has the full lists. */

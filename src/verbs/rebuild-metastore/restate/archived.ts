@@ -1,10 +1,10 @@
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import { CHAINS, type Loglet, toServerId } from '../../../core/restate/values.ts';
-import type { RecordAccess } from '../../../engines/restate/Cluster.ts';
-import { decodeSet } from '../../../engines/restate/observeLogs.ts';
-import type { HistoryReader } from '../../../repository/restateRecords/HistoryReader.ts';
-import { RecordArchive } from '../../../repository/restateRecords/RecordArchive.ts';
+import type { RecordAccess } from '../../../engines/restate/cluster.ts';
+import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
+import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import type { SavedInput } from './replan.ts';

@@ -4,9 +4,10 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
 import { type RestateConnection, restateDeps } from '../../../engines/connection.ts';
-import { describeUnconfirmed } from '../../../engines/restate/tails.ts';
-import type { EtcdRemains } from '../../../engines/survivors.ts';
+import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
+import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { evidenceFrom } from '../../../plans/evidence.ts';
 import {
   finishPlan,
@@ -24,7 +25,6 @@ import {
   byLogs,
   endingText,
   intervals,
-  listOf,
   MOST_IN_FULL,
   names,
   notJoined,

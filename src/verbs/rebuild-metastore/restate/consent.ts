@@ -5,10 +5,10 @@ import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLo
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import type { RestateObservation } from '../../../engines/restate/observe.ts';
-import { listOf } from '../../../plans/text.ts';
-import { mayServeElsewhere } from '../etcd/plan.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { mayServeElsewhere } from '../../../plans/newMetaStore/plan.ts';
 import type { NewEtcd, PlannedRegister, RestateLogPlan } from './schema.ts';
 
 export interface RegistersConsent {

@@ -1,5 +1,5 @@
-import type { EtcdRemains, FoundSet } from '../../../engines/survivors.ts';
-import { describeMember, describeSurvivor, placeMembers } from '../etcd/plan.ts';
+import type { EtcdRemains, FoundSet } from '../../../engines/metastore/survivors.ts';
+import { describeMember, describeSurvivor, placeMembers } from '../../../plans/newMetaStore/plan.ts';
 import type { NewEtcd } from './schema.ts';
 
 /**

@@ -3,12 +3,12 @@ import { type RegisterSet, type RegisterValue, sameRegister } from '../../../cor
 import type { NodeEvidence, PartitionStatus } from '../../../core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
 import { describeNonVoters } from '../../../core/voters.ts';
-import type { NodeLocation, RestateCluster } from '../../../engines/restate/Cluster.ts';
+import type { NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodeEpoch } from '../../../engines/restate/format/decode.ts';
-import { awaitNodesJoined, identAt, pollNodes } from '../../../engines/restate/nodeControl.ts';
-import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/patch.ts';
-import { awaitHeard, findTail } from '../../../engines/restate/tails.ts';
-import type { RegisterStore } from '../../../log/RegisterStore.ts';
+import { awaitNodesJoined, identAt, pollNodes } from '../../../engines/restate/nodes/nodeControl.ts';
+import { awaitHeard, findTail } from '../../../engines/restate/observe/tails.ts';
+import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
+import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { chainsVersion } from './plan.ts';

@@ -1,8 +1,8 @@
 import { largest } from '../../../core/compare.ts';
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import type { Chains } from '../../../core/restate/values.ts';
-import { decodeSet, observeLoglets } from '../../../engines/restate/observeLogs.ts';
-import { holdLogs, rereadEpochs } from '../../../engines/restate/patch.ts';
+import { decodeSet, observeLoglets } from '../../../engines/restate/observe/observeLogs.ts';
+import { holdLogs, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Step, StepResult } from '../../../plans/steps.ts';

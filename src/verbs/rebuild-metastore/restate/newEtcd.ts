@@ -2,12 +2,18 @@ import { z } from 'zod';
 import { usageError } from '../../../cli/options.ts';
 import { DrError } from '../../../core/errors.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
-import type { RegisterStoreAdmin } from '../../../engines/MetaStoreAdmin.ts';
-import type { RegisterStore } from '../../../log/RegisterStore.ts';
+import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
+import type { RegisterStore } from '../../../log/registerStore.ts';
+import {
+  copyStep,
+  type EtcdContext,
+  membersThatServe,
+  newEtcdSteps,
+  VERIFY_MEMBERS,
+} from '../../../plans/newMetaStore/steps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { runSteps, type Step, type StepResult, type Steps } from '../../../plans/steps.ts';
 import { silentReporter } from '../../../system/ports.ts';
-import { copyStep, type EtcdContext, membersThatServe, newEtcdSteps, VERIFY_MEMBERS } from '../etcd/apply.ts';
 import { assertAllReachable, fillStore } from './fill.ts';
 import { type RegistersApplyInput, type SavedInput, type SavedRebuild, withSaved } from './replan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';

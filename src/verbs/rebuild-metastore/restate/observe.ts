@@ -1,5 +1,5 @@
-import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/backedUp.ts';
-import { observeRestate, type RestateObservation } from '../../../engines/restate/observe.ts';
+import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/backup/backedUp.ts';
+import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
 
 export interface RebuildObservation extends RestateObservation {
   /** Absent if the repository holds nothing of the cluster, or could not be read. */

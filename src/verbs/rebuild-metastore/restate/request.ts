@@ -1,7 +1,7 @@
 import type { Cli, Files } from '../../../cli/app.ts';
 import { type Options, replicationIn, usageError } from '../../../cli/options.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
-import type { RestateExtra } from '../../../engines/restate/observe.ts';
+import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import type { RegistersConsent } from './consent.ts';
 
 /** Returns the facts that the operator states because no evidence of them survives, and the time of planning. */

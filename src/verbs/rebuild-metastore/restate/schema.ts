@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { memberConfigSchema } from '../../../config/members.ts';
 import {
   digestSchema,
   type Frozen,
@@ -9,9 +10,8 @@ import {
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
 import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
-import { memberConfigSchema } from '../../../engines/MetaStoreAdmin.ts';
+import { plannedMemberSchema, survivorShape } from '../../../plans/newMetaStore/schema.ts';
 import { replicationSchema, restateHead } from '../../../plans/plan.ts';
-import { plannedMemberSchema, survivorShape } from '../etcd/schema.ts';
 
 const version = z.number().int().min(0).max(0xffff_ffff);
 const segmentSchema = z.strictObject({

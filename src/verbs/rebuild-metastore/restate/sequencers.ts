@@ -6,7 +6,7 @@ import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../co
 import { CHAINS, type Chains, toServerId } from '../../../core/restate/values.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
-import { findResponders } from '../../../engines/restate/observeLogs.ts';
+import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
 import { TRY_AGAIN_MS } from './fill.ts';
 import type { RegistersApplyInput, SavedInput } from './replan.ts';
 

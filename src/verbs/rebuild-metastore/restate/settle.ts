@@ -1,8 +1,8 @@
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
-import { missingStepSchema, restartNode } from '../../../engines/restate/nodeControl.ts';
-import { observeRestate } from '../../../engines/restate/observe.ts';
-import { freezeElections } from '../../../engines/restate/patch.ts';
-import { TAIL_MS } from '../../../engines/restate/tails.ts';
+import { missingStepSchema, restartNode } from '../../../engines/restate/nodes/nodeControl.ts';
+import { observeRestate } from '../../../engines/restate/observe/observe.ts';
+import { TAIL_MS } from '../../../engines/restate/observe/tails.ts';
+import { freezeElections } from '../../../engines/restate/registers/patch.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
   ifNeeded,

@@ -1,9 +1,9 @@
 import { DrError } from '../../../core/errors.ts';
-import { locateNode } from '../../../engines/restate/nodeControl.ts';
+import { listOf } from '../../../core/text.ts';
+import { locateNode } from '../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
-import { listOf } from '../../../plans/text.ts';
 import { withCurrentAddresses } from './addresses.ts';
 import { storeArchived } from './archived.ts';
 import { assertAllReachable, awaitWaiting, fillStore, replaceEpochsOfNodes } from './fill.ts';

@@ -4,6 +4,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
+import { listOf } from '../../../core/text.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
@@ -20,7 +21,7 @@ import {
   type StepResult,
   stepResult,
 } from '../../../plans/steps.ts';
-import { endingText, listOf, names, titleOf, truncateLines } from '../../../plans/text.ts';
+import { endingText, names, titleOf, truncateLines } from '../../../plans/text.ts';
 import { copyEntries, deliver, descriptorFrom, Pace, recordCopies } from './copies.ts';
 import { draftRepair } from './plan.ts';
 import {

@@ -10,9 +10,9 @@ import type { Cluster } from '../../../engines/native/cluster.ts';
 import { compareCopies } from '../../../engines/native/compareCopies.ts';
 import { changeChain } from '../../../engines/native/currentRegister.ts';
 import { askAll, describeReplies, REFUSED } from '../../../log/askAll.ts';
-import type { LogServer, Refusal } from '../../../log/LogServer.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates, stopIfFenced } from '../../../log/loglets/stores.ts';
+import type { LogServer, Refusal } from '../../../log/logServer.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { Delivery, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 

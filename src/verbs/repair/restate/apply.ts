@@ -1,11 +1,12 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
+import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
-import { endingText, listOf, titleOf } from '../../../plans/text.ts';
+import { endingText, titleOf } from '../../../plans/text.ts';
 import { awaitCopies } from './awaitCopies.ts';
 import { type CopiesResult, copiesResultSchema } from './copies.ts';
 import {

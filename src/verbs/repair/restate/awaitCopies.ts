@@ -1,9 +1,9 @@
 import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { CHAINS, type Chains, toNodeId } from '../../../core/restate/values.ts';
-import type { ExtendRequest, RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { assertTakesChains } from '../../../engines/restate/extend.ts';
+import { listOf } from '../../../core/text.ts';
+import type { ExtendRequest, RestateCluster } from '../../../engines/restate/cluster.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
-import { listOf } from '../../../plans/text.ts';
+import { assertTakesChains } from '../../../engines/restate/registers/extend.ts';
 import {
   type CopiesResult,
   copiesOf,

@@ -11,9 +11,9 @@ import {
   type Segment,
   toServerId,
 } from '../../../core/restate/values.ts';
-import type { ExtendRequest } from '../../../engines/restate/Cluster.ts';
+import { listOf } from '../../../core/text.ts';
+import type { ExtendRequest } from '../../../engines/restate/cluster.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
-import { listOf } from '../../../plans/text.ts';
 import type { CopiesState } from './observe.ts';
 
 export const copiesResultSchema = z.object({

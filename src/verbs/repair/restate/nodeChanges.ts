@@ -1,7 +1,7 @@
 import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { objectToGivingUp } from '../../../core/restate/signsOfLife.ts';
 import { type ClusterNode, toServerId } from '../../../core/restate/values.ts';
-import { listOf } from '../../../plans/text.ts';
+import { listOf } from '../../../core/text.ts';
 import { listIncompleteLogs, listLogsAtRisk, listWorkingReplicas, withoutNodes } from './copies.ts';
 import type { CopiesState } from './observe.ts';
 

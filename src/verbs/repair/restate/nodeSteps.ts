@@ -1,12 +1,12 @@
 import { DrError } from '../../../core/errors.ts';
 import { NODES, toNodeId } from '../../../core/restate/values.ts';
 import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
-import type { NodeLocation } from '../../../engines/restate/Cluster.ts';
+import type { NodeLocation } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
-import { awaitNodesJoined } from '../../../engines/restate/nodeControl.ts';
-import { detectStoreKind } from '../../../engines/restate/observe.ts';
-import { patchRegister } from '../../../engines/restate/patch.ts';
+import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
+import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
+import { patchRegister } from '../../../engines/restate/registers/patch.ts';
 import type { RestateApplying } from '../../../plans/flow.ts';
 import type { Step } from '../../../plans/steps.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';

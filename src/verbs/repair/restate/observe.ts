@@ -8,12 +8,12 @@ import type {
 import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, type StalledReplica } from '../../../core/restate/workingCopies.ts';
-import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { assertOneRestateCluster } from '../../../engines/restate/identity.ts';
-import { detectStoreKind, type RestateContext } from '../../../engines/restate/observe.ts';
-import { decodeSet } from '../../../engines/restate/observeLogs.ts';
-import { watchReplicas } from '../../../engines/restate/replicaProgress.ts';
-import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/snapshotHealth.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
+import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
+import { detectStoreKind, type RestateContext } from '../../../engines/restate/observe/observe.ts';
+import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
+import { watchReplicas } from '../../../engines/restate/observe/replicaProgress.ts';
+import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/observe/snapshotHealth.ts';
 import { pollUntil } from '../../../system/retry.ts';
 
 export interface CopiesState {

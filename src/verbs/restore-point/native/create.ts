@@ -9,17 +9,17 @@ import { backupData } from '../../../engines/native/backupData.ts';
 import { type Cluster, logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { assertCurrent } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
+import { mapLimit, readAllRegisters } from '../../../engines/native/observePoint.ts';
 import { askAll } from '../../../log/askAll.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
-import type { LogServer, PausedLoglet } from '../../../log/LogServer.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
-import { type SegmentRef, segmentKey } from '../../../repository/data/format.ts';
-import type { LogArchive } from '../../../repository/data/LogArchive.ts';
-import type { NativePoint } from '../../../repository/snapshots/restorePoint.ts';
-import type { NewPoint, RestorePoints } from '../../../repository/snapshots/restorePoints.ts';
-import { mapLimit, readAllRegisters } from '../../restore/native/observe.ts';
+import type { LogServer, PausedLoglet } from '../../../log/logServer.ts';
+import { type SegmentRef, segmentKey } from '../../../repository/native/data/format.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import type { NativePoint } from '../../../repository/restorePoint.ts';
+import type { NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
 
 interface PointDeps {
   readonly cluster: Cluster;

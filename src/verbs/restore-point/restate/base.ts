@@ -1,14 +1,14 @@
 import { sumBy } from '../../../core/compare.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
-import { type BaseDeps, copySnapshots } from '../../../engines/restate/base.ts';
-import type { ClusterClock } from '../../../engines/restate/ClusterClock.ts';
-import { copyRecords } from '../../../engines/restate/pointRecords.ts';
-import { Bases } from '../../../repository/restateBases/Bases.ts';
-import type { Base, BaseSnapshot } from '../../../repository/restateBases/format.ts';
+import { type BaseDeps, copySnapshots } from '../../../engines/restate/backup/base.ts';
+import { setOf, type UnwrittenPoint } from '../../../engines/restate/backup/pointCopies.ts';
+import { copyRecords } from '../../../engines/restate/backup/pointRecords.ts';
+import type { ClusterClock } from '../../../engines/restate/client/clusterClock.ts';
+import { Bases } from '../../../repository/restate/bases/bases.ts';
+import type { Base, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
-import { setOf, type UnwrittenPoint } from '../../restore/restate/copies.ts';
 
 /**
  * A point reuses Restate's newest snapshot unless the snapshot is more than this many records behind its log. Each new

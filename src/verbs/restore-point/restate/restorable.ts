@@ -3,8 +3,13 @@ import { copiesIn } from '../../../core/restate/endLog.ts';
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { toServerId } from '../../../core/restate/values.ts';
-import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { askForCopies, lackingText, setOf, type UnwrittenPoint } from '../../restore/restate/copies.ts';
+import {
+  askForCopies,
+  lackingText,
+  setOf,
+  type UnwrittenPoint,
+} from '../../../engines/restate/backup/pointCopies.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 
 /**
  * A restore discards the partitions' state, because it is later than the point, and rebuilds it from a snapshot and the log. So a point

@@ -32,8 +32,9 @@ import {
   tailAcceptingLoss,
   tailAnswer,
 } from '../../../core/tail.ts';
+import { listOf } from '../../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
-import { anyOfText, listOf } from '../../../plans/text.ts';
+import { anyOfText } from '../../../plans/text.ts';
 import { findGaps, type Gap, gapSchema, peerTail } from './gaps.ts';
 
 /** `seal LOG`: seals one loglet with the reachable servers. */

@@ -1,5 +1,6 @@
 import { describeDurability } from '../../../core/durability.ts';
-import { endingText, listOf, names, settleText, titleOf } from '../../../plans/text.ts';
+import { listOf } from '../../../core/text.ts';
+import { endingText, names, settleText, titleOf } from '../../../plans/text.ts';
 import { gapsText } from './gaps.ts';
 import type { SealPlan, SealStep } from './plan.ts';
 

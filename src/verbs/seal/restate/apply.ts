@@ -1,18 +1,19 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { toNodeId } from '../../../core/restate/values.ts';
-import { assertTakesChains, extendBehind } from '../../../engines/restate/extend.ts';
+import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import {
   describeUnconfirmed,
   findTail,
   type LogTail,
   logTailSchema,
-} from '../../../engines/restate/tails.ts';
+} from '../../../engines/restate/observe/tails.ts';
+import { assertTakesChains, extendBehind } from '../../../engines/restate/registers/extend.ts';
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
-import { anyOfText, endingText, listOf, names, titleOf } from '../../../plans/text.ts';
+import { anyOfText, endingText, names, titleOf } from '../../../plans/text.ts';
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**

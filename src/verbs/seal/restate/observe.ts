@@ -4,10 +4,10 @@ import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
-import type { RestateCluster } from '../../../engines/restate/Cluster.ts';
-import { assertOneRestateCluster } from '../../../engines/restate/identity.ts';
-import type { RestateDeps } from '../../../engines/restate/observe.ts';
-import { decodeSet, findResponders, outdatedStore } from '../../../engines/restate/observeLogs.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
+import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
+import type { RestateDeps } from '../../../engines/restate/observe/observe.ts';
+import { decodeSet, findResponders, outdatedStore } from '../../../engines/restate/observe/observeLogs.ts';
 import type { EndLogState } from './plan.ts';
 
 /** Observes the end of one log, using the metadata store and the reachable log-servers. Changes nothing. */

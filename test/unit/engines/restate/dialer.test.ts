@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { checkAdmins } from '../../../../src/engines/restate/adminApi.ts';
-import { askAsClient } from '../../../../src/engines/restate/clientView.ts';
-import { Dialer, type DialerOptions } from '../../../../src/engines/restate/dialer.ts';
+import { checkAdmins } from '../../../../src/engines/restate/client/adminApi.ts';
+import { Dialer, type DialerOptions } from '../../../../src/engines/restate/client/dialer.ts';
+import { askAsClient } from '../../../../src/engines/restate/registers/clientView.ts';
 import { listen } from '../../../support/proxies.ts';
 
 const ADMIN = 'http://n1.invalid:9070';

@@ -3,12 +3,12 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import type { HooksControl, ProcessControl } from '../../../../src/engines/config/config.ts';
-import { parseConfigText } from '../../../../src/engines/config/parse.ts';
-import type { NodeLocation } from '../../../../src/engines/restate/Cluster.ts';
-import { DriverNodeControl } from '../../../../src/engines/restate/drivers/DriverNodeControl.ts';
-import { openPlatform } from '../../../../src/engines/restate/drivers/open.ts';
-import { readMarker } from '../../../../src/engines/restate/marker.ts';
+import type { HooksControl, ProcessControl } from '../../../../src/config/config.ts';
+import { parseConfigText } from '../../../../src/config/parse.ts';
+import type { NodeLocation } from '../../../../src/engines/restate/cluster.ts';
+import { DriverNodeControl } from '../../../../src/engines/restate/nodes/drivers/driverNodeControl.ts';
+import { openPlatform } from '../../../../src/engines/restate/nodes/drivers/open.ts';
+import { readMarker } from '../../../../src/engines/restate/observe/marker.ts';
 import { isPrivate } from '../../../../src/engines/signing.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -11,7 +11,7 @@ import {
 } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { NotOffered } from '../../../../src/core/errors.ts';
-import { FabricConnection, FRAME } from '../../../../src/engines/restate/fabric/connection.ts';
+import { FabricConnection, FRAME } from '../../../../src/engines/restate/client/fabric/connection.ts';
 
 interface Frame {
   hello?: object;

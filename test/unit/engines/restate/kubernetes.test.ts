@@ -1,11 +1,11 @@
 import type { V1Pod } from '@kubernetes/client-node';
 import { describe, expect, test } from 'vitest';
-import type { KubernetesControl } from '../../../../src/engines/config/config.ts';
-import { DriverNodeControl } from '../../../../src/engines/restate/drivers/DriverNodeControl.ts';
-import type { KubernetesApi } from '../../../../src/engines/restate/drivers/kubernetes/api.ts';
-import { KubernetesDriver } from '../../../../src/engines/restate/drivers/kubernetes/driver.ts';
-import { PortForwards } from '../../../../src/engines/restate/drivers/kubernetes/portForward.ts';
-import { observeRestate } from '../../../../src/engines/restate/observe.ts';
+import type { KubernetesControl } from '../../../../src/config/config.ts';
+import { DriverNodeControl } from '../../../../src/engines/restate/nodes/drivers/driverNodeControl.ts';
+import type { KubernetesApi } from '../../../../src/engines/restate/nodes/drivers/kubernetes/api.ts';
+import { KubernetesDriver } from '../../../../src/engines/restate/nodes/drivers/kubernetes/driver.ts';
+import { PortForwards } from '../../../../src/engines/restate/nodes/drivers/kubernetes/portForward.ts';
+import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

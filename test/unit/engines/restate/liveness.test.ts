@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
-import { findSignsOfLife, type LivenessDeps } from '../../../../src/engines/restate/liveness.ts';
+import { findSignsOfLife, type LivenessDeps } from '../../../../src/engines/restate/observe/liveness.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

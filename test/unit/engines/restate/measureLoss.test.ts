@@ -3,9 +3,9 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { equalRanges } from '../../../../src/core/restate/provisioning.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { Value } from '../../../../src/core/restate/values.ts';
-import type { RecordAccess } from '../../../../src/engines/restate/Cluster.ts';
+import type { RecordAccess } from '../../../../src/engines/restate/cluster.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { measureLoss } from '../../../../src/engines/restate/measureLoss.ts';
+import { measureLoss } from '../../../../src/engines/restate/observe/measureLoss.ts';
 import { everywhere, evidence, found, segment } from '../../../support/restate/evidence.ts';
 
 const truncation = (upTo: bigint): Value => ({ command: { TruncateOutbox: upTo } });

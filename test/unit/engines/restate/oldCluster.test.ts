@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { judgeSigns } from '../../../../src/core/restate/clusterSigns.ts';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
-import { Archiver } from '../../../../src/engines/restate/archive/Archiver.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe.ts';
-import { type ArchiveMarks, findClusterSigns } from '../../../../src/engines/restate/revive/oldCluster.ts';
-import { SetBackups } from '../../../../src/repository/registerSets.ts';
-import { writeOrigin } from '../../../../src/repository/restateBases/origins.ts';
+import { Archiver } from '../../../../src/engines/restate/archive/archiver.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
+import { type ArchiveMarks, findClusterSigns } from '../../../../src/engines/restate/restore/oldCluster.ts';
+import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';
 import { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';

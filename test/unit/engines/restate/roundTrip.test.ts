@@ -6,7 +6,7 @@ import { findLiftedFreezes, type RebuiltRegister } from '../../../../src/core/re
 import { CHAINS, NODES, PARTITIONS, RULES, SCHEMA, type Value } from '../../../../src/core/restate/values.ts';
 import { patchFeatures, patchFreeze, registerValue } from '../../../../src/engines/restate/format/encode.ts';
 import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import { decodeSet } from '../../../../src/engines/restate/observeLogs.ts';
+import { decodeSet } from '../../../../src/engines/restate/observe/observeLogs.ts';
 import { everywhere, evidence, FINGERPRINT, live } from '../../../support/restate/evidence.ts';
 
 /**

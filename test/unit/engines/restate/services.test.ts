@@ -10,8 +10,8 @@ import {
   formatJson,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { listDeployments, listRulePatterns } from '../../../../src/engines/restate/format/services.ts';
-import { ServiceLedger } from '../../../../src/engines/restate/revive/ServiceLedger.ts';
-import { describeServices } from '../../../../src/verbs/restore/repository/servicesText.ts';
+import { ServiceLedger } from '../../../../src/engines/restate/restore/serviceLedger.ts';
+import { describeServices } from '../../../../src/verbs/restore/restate/repository/servicesText.ts';
 import { type Command, encodeCommand, encodeSchemaRegister } from '../../../model/formats.ts';
 
 /** Records of real nodes, and the registers that the metadata store held at the same time. */

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { logId } from '../../../../src/core/ids.ts';
-import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe.ts';
-import { describeUnconfirmed, findTail } from '../../../../src/engines/restate/tails.ts';
+import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
+import { describeUnconfirmed, findTail } from '../../../../src/engines/restate/observe/tails.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
 import { verifyBackups } from '../../../../src/engines/native/verifyBackups.ts';
-import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
-import { Snapshots } from '../../../../src/repository/snapshots/Snapshots.ts';
+import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { backupNow } from '../../../../src/verbs/backup/command.ts';
 import { applyPrune, planPruneBackups } from '../../../../src/verbs/backups/prune.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';

@@ -1,18 +1,18 @@
 import { expect, test } from 'vitest';
 import { type Chain, identityOf } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
-import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
-import { Snapshots } from '../../../../src/repository/snapshots/Snapshots.ts';
-import { Follower } from '../../../../src/verbs/backup/follow/follow.ts';
-import { Alarms, LogFollower } from '../../../../src/verbs/backup/follow/log.ts';
-import { listMetrics } from '../../../../src/verbs/backup/follow/metrics.ts';
-import { PointKeeper } from '../../../../src/verbs/backup/follow/points.ts';
+import { Follower } from '../../../../src/engines/follow/follow.ts';
+import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
+import { PointKeeper } from '../../../../src/engines/follow/points.ts';
 import {
   type Alarm,
   FOLLOW_DEFAULTS,
   type FollowDeps,
   newLogStatus,
-} from '../../../../src/verbs/backup/follow/status.ts';
+} from '../../../../src/engines/follow/status.ts';
+import { Alarms, LogFollower } from '../../../../src/engines/native/follow/logFollower.ts';
+import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
+import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { MemoryChainCache } from '../../../support/chainCache.ts';
 import { aChain, chainVersions } from '../../../support/chains.ts';
 import { LOG, TestCluster } from '../../../support/cluster.ts';

@@ -6,7 +6,7 @@ const ROOT = join(import.meta.dirname, '../../../..');
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8');
 
 test.each(['backup-alerts.yaml', 'grafana.json'])('%s queries only metrics that exist', (file) => {
-  const code = read('src/verbs/backup/follow/metrics.ts') + read('src/log/server/server.ts');
+  const code = read('src/engines/follow/metrics.ts') + read('src/log/server/server.ts');
   const asked = new Set(read(`docs/operations/${file}`).match(/vlog_dr_[a-z_]+/g));
   expect(asked.size).toBeGreaterThan(5);
   // The source code names each metric without its prefix.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type Chain, chainDigest } from '../../../../src/core/chain.ts';
-import type { MetaStore } from '../../../../src/log/MetaStore.ts';
-import { Snapshots } from '../../../../src/repository/snapshots/Snapshots.ts';
+import type { MetaStore } from '../../../../src/log/metaStore.ts';
+import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { backupNow } from '../../../../src/verbs/backup/command.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../../support/cluster.ts';

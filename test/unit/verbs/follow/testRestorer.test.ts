@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { TestRestorer } from '../../../../src/engines/follow/checks/testRestorer.ts';
+import { Alarms } from '../../../../src/engines/native/follow/logFollower.ts';
 import { openTestRestores, type TestRestore } from '../../../../src/repository/checks/documents.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { runSubprocess } from '../../../../src/system/subprocess.ts';
 import { findUnrestorable, lastTestRestore } from '../../../../src/verbs/assess/testRestore.ts';
-import { TestRestorer } from '../../../../src/verbs/backup/follow/checks/TestRestorer.ts';
-import { Alarms } from '../../../../src/verbs/backup/follow/log.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { keysWith } from '../../../support/restateRecords.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -3,7 +3,7 @@ import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { zoneOf } from '../../../../src/core/durability.ts';
 import { serverId } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import type { LogServer } from '../../../../src/log/LogServer.ts';
+import type { LogServer } from '../../../../src/log/logServer.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
 import { applyRepair } from '../../../../src/verbs/repair/native/apply.ts';

@@ -7,13 +7,13 @@ import {
   encodeFlexbuffers,
   formatJson,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import type { RestateContext } from '../../../../src/engines/restate/observe.ts';
-import { isolateRegisters } from '../../../../src/engines/restate/revive/copySchema.ts';
+import type { RestateContext } from '../../../../src/engines/restate/observe/observe.ts';
+import { isolateRegisters } from '../../../../src/engines/restate/restore/copySchema.ts';
 import {
   assertOwnDestination,
   parseCopyRequest,
   resolveMapping,
-} from '../../../../src/verbs/restore/repository/copy.ts';
+} from '../../../../src/verbs/restore/restate/repository/copy.ts';
 
 const http = (id: string, address: string) => ({
   id,

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
-import { observeRestate, type RestateDeps } from '../../../../src/engines/restate/observe.ts';
-import { readSequencers } from '../../../../src/engines/restate/sql.ts';
+import { readSequencers } from '../../../../src/engines/restate/client/sql.ts';
+import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
+import { observeRestate, type RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 import { ManySegments, NODE_IDS, nodesetOf } from '../../../support/restate/manySegments.ts';

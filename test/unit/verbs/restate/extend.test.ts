@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { CHAINS, NODES, type Segment } from '../../../../src/core/restate/values.ts';
-import type { ExtendRequest, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
-import { extendBehind, extendHalfSealed } from '../../../../src/engines/restate/extend.ts';
+import type { ExtendRequest, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../../src/engines/restate/format/encode.ts';
+import { extendBehind, extendHalfSealed } from '../../../../src/engines/restate/registers/extend.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
 /** Returns the extend requests for log 0 with this chain, on a three-node cluster whose third node is unreachable. */

@@ -1,10 +1,10 @@
 import { expect, test, vi } from 'vitest';
-import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
-import { SetBackups } from '../../../../src/repository/registerSets.ts';
-import { listMetrics } from '../../../../src/verbs/backup/follow/metrics.ts';
-import { RoundPacer } from '../../../../src/verbs/backup/follow/RoundPacer.ts';
-import { SetFollower } from '../../../../src/verbs/backup/follow/restate.ts';
-import { type FollowEvent, followEventSchema } from '../../../../src/verbs/backup/follow/status.ts';
+import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
+import { type FollowEvent, followEventSchema } from '../../../../src/engines/follow/status.ts';
+import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import { RoundPacer } from '../../../../src/engines/restate/follow/roundPacer.ts';
+import { SetFollower } from '../../../../src/engines/restate/follow/setFollower.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

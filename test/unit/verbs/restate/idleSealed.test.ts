@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { logId } from '../../../../src/core/ids.ts';
-import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
-import { observeRestate } from '../../../../src/engines/restate/observe.ts';
+import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
+import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';
 import { registersKind } from '../../../../src/verbs/rebuild-metastore/restate/command.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';

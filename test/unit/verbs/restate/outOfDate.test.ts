@@ -2,14 +2,14 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import type { DigestRange } from '../../../../src/core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, PARTITIONS } from '../../../../src/core/restate/values.ts';
-import type { NodeControl, RegisterKeep, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RegisterKeep, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import {
   encodeChains,
   encodeEpoch,
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
-import { observeRestate } from '../../../../src/engines/restate/observe.ts';
-import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
+import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
+import type { RegisterStore } from '../../../../src/log/registerStore.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';

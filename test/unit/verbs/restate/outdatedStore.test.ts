@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { RegisterSet, RegisterValue } from '../../../../src/core/registerSet.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
-import { readRegisters } from '../../../../src/engines/restate/backup.ts';
-import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import { readRegisters } from '../../../../src/engines/restate/backup/registerSets.ts';
+import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import {
   encodeChains,
   encodeEpoch,

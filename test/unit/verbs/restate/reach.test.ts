@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Endpoints } from '../../../../src/cli/app.ts';
-import type { NodeControl } from '../../../../src/engines/restate/Cluster.ts';
-import { withoutLauncher } from '../../../../src/engines/restate/local.ts';
+import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
+import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
 import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restateRoutes.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';

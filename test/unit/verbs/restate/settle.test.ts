@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import type { RegisterValue } from '../../../../src/core/registerSet.ts';
 import { EPOCH_PREFIX, PARTITIONS } from '../../../../src/core/restate/values.ts';
-import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { decodeEpoch } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeEpoch, encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
-import { observeRestate } from '../../../../src/engines/restate/observe.ts';
-import type { RegisterStore } from '../../../../src/log/RegisterStore.ts';
+import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
+import type { RegisterStore } from '../../../../src/log/registerStore.ts';
 import { memoryJournal } from '../../../../src/plans/runs/journal.ts';
 import { runProcedure, StepResult } from '../../../../src/plans/steps.ts';
 import { planRegisters } from '../../../../src/verbs/rebuild-metastore/restate/apply.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
-import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
 import type { DepsFor } from '../../../../src/plans/flow.ts';
-import type { SetBackups } from '../../../../src/repository/registerSets.ts';
-import { writeOrigin } from '../../../../src/repository/restateBases/origins.ts';
+import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
+import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { assessRestate } from '../../../../src/verbs/assess/restate/assess.ts';
 import { emptyNodesKind, planEmptyNodes } from '../../../../src/verbs/empty-nodes/apply.ts';
 import { observeForEmptying } from '../../../../src/verbs/empty-nodes/observe.ts';

@@ -3,7 +3,7 @@ import type { Durability } from '../../../../src/core/durability.ts';
 import { DrError, PortError } from '../../../../src/core/errors.ts';
 import { type LogId, type LogletId, logId, type Position } from '../../../../src/core/ids.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
-import type { VirtualLog } from '../../../../src/log/client/VirtualLog.ts';
+import type { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
 import { pauseLogs } from '../../../../src/verbs/restore-point/native/create.ts';
 import { uncaused } from '../../../support/causes.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { backupData } from '../../../../src/engines/native/backupData.ts';
-import { LogArchive } from '../../../../src/repository/data/LogArchive.ts';
-import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
+import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';
 import { LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';

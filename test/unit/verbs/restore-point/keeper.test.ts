@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
-import { Alarms } from '../../../../src/verbs/backup/follow/log.ts';
-import { PointKeeper, prunablePoints } from '../../../../src/verbs/backup/follow/points.ts';
-import type { FollowEvent } from '../../../../src/verbs/backup/follow/status.ts';
+import { PointKeeper, prunablePoints } from '../../../../src/engines/follow/points.ts';
+import type { FollowEvent } from '../../../../src/engines/follow/status.ts';
+import { Alarms } from '../../../../src/engines/native/follow/logFollower.ts';
+import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { CLUSTER_ID } from '../../../support/cluster.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { SeededRandom } from '../../../support/seededRandom.ts';

@@ -7,16 +7,16 @@ import {
   type Replication,
   type Segment,
 } from '../../../../src/core/restate/values.ts';
-import { pauseLogs, resumeLogs } from '../../../../src/engines/restate/barrier.ts';
-import type { RestateCluster } from '../../../../src/engines/restate/Cluster.ts';
+import { pauseLogs, resumeLogs } from '../../../../src/engines/restate/backup/barrier.ts';
+import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import {
   encodeChains,
   encodePartitionTable,
   registerValue,
 } from '../../../../src/engines/restate/format/encode.ts';
-import { SetBackups } from '../../../../src/repository/registerSets.ts';
-import { RestorePoints } from '../../../../src/repository/snapshots/restorePoints.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { createRestatePoint } from '../../../../src/verbs/restore-point/restate/create.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';

@@ -1,0 +1,62 @@
+import type { NextCommand } from './commandLine.ts';
+/** Formats a duration with a precision that suits its size: `12 ms`, `1.2 s`, `3 min 20 s`, `2 h 5 min`. */
+export function durationText(ms: number): string {
+  if (ms < 1_000) return `${Math.round(ms)} ms`;
+  if (ms < 100_000) return `${(ms / 1_000).toFixed(1)} s`;
+  const seconds = Math.round(ms / 1_000);
+  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+  return `${Math.floor(seconds / 3_600)} h ${Math.floor((seconds % 3_600) / 60)} min`;
+}
+
+/** Formats a timestamp in milliseconds as a date and time in UTC. */
+export function momentText(at: number): string {
+  return new Date(at)
+    .toISOString()
+    .replace('T', ' ')
+    .replace(/\.\d+Z$/, ' UTC');
+}
+
+/** A width that fits every terminal and is not rewrapped in a ticket. */
+const WIDTH = 80;
+
+/** Wraps words into lines of at most `width` columns after a label. Continuation lines align with the first word. */
+export function wrapped(
+  words: readonly string[],
+  {
+    label,
+    indent = ' '.repeat(label.length),
+    width,
+  }: { readonly label: string; readonly indent?: string; readonly width: number },
+): string[] {
+  const lines: string[] = [];
+  let line = label;
+  for (const word of words) {
+    const isFirst = line === label || line === indent;
+    if (!isFirst && line.length + 1 + word.length > width) {
+      lines.push(line);
+      line = indent + word;
+    } else line += isFirst ? word : ` ${word}`;
+  }
+  return [...lines, line];
+}
+
+/** Wraps text at 80 columns. A command in backticks is never broken, so that it can be pasted. */
+export function folded(text: string, label: string, indent = ' '.repeat(label.length)): string[] {
+  return wrapped(text.match(/`[^`]*`\S*|\S+/g) ?? [], { label, indent, width: WIDTH });
+}
+
+/** The operator's next step after a command: one command, or a sentence if there is more to say. */
+export type Advice = NextCommand | string;
+
+export function adviceText(next: Advice): string {
+  return typeof next === 'string' ? next : `\`${next}\``;
+}
+
+export function withNext(text: string, next: Advice | undefined): string {
+  return next === undefined ? text : `${text}\nNext: ${adviceText(next)}`;
+}
+
+/** Builds a list without the `false` and `undefined` items: `listOf('a', isLate && 'b')`. */
+export function listOf<T>(...all: readonly (T | false | undefined)[]): T[] {
+  return all.filter((one): one is T => one !== false && one !== undefined);
+}

@@ -1,0 +1,189 @@
+import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
+import type { CheckedCluster } from '../../../repository/checks/documents.ts';
+import {
+  describeProblem,
+  type KnownDamage,
+  type ObjectProblem,
+} from '../../../repository/checks/knownDamage.ts';
+import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import type { Alarms } from '../../native/follow/logFollower.ts';
+import { rest } from '../status.ts';
+import { ContentReader } from './contentReader.ts';
+import type { CountedRepository } from './countedRepository.ts';
+import type { Inspection, Inspector } from './inspection.ts';
+
+export interface CheckSchedule {
+  /** Without it, the interval is 30 seconds, or longer if a check needs many requests. */
+  readonly everyMs: number | undefined;
+  readonly bytesPerHour: number;
+}
+
+export interface CheckStatus {
+  /** When the last complete check began, or when the follower started if there has been none. */
+  readonly checkedAt: number;
+  readonly checks: number;
+  readonly everyMs: number;
+  /** See `ContentReader.readSince`. */
+  readonly readSince: number | undefined;
+  /** The number of objects that are missing or damaged now, and that were ever found to be. */
+  readonly problems: number;
+  readonly problemsTotal: number;
+}
+
+interface CheckerDeps {
+  /** The inspector must list through `counted.damage.intact`. */
+  readonly counted: CountedRepository;
+  readonly clock: Clock;
+  readonly random: Pick<Random, 'below'>;
+  readonly reporter: Pick<Reporter, 'warn'>;
+  readonly alarms: Alarms;
+}
+
+const EVERY_MS = 30_000;
+/** The default interval is stretched to this long for each request of a check. */
+const MS_PER_REQUEST = 1_000;
+/** The delay before a failed check is repeated, and before the result of a repair is checked. */
+const SOON_MS = 5_000;
+const FAILURES_TO_ALARM = 3;
+const HOUR_MS = 3_600_000;
+
+/** Checks at intervals that the objects of the backups exist and are intact, and has the lost ones replaced. */
+export class RepositoryChecker {
+  readonly #damage: KnownDamage;
+  readonly #deps: CheckerDeps;
+  readonly #schedule: CheckSchedule;
+  readonly #reader: ContentReader;
+  #everyMs: number;
+  #checkedAt: number;
+  #checks = 0;
+  /** The keys of the unusable objects that the last check found. */
+  #unusable: ReadonlySet<string> = new Set();
+  #problemsTotal = 0;
+  /** A repair that did not help is repeated less and less often, because it may copy a whole base. */
+  #repair = { waitMs: 0, leftMs: 0 };
+
+  constructor(deps: CheckerDeps, schedule: CheckSchedule) {
+    this.#deps = deps;
+    this.#schedule = schedule;
+    this.#everyMs = schedule.everyMs ?? EVERY_MS;
+    this.#checkedAt = deps.clock.now();
+    this.#damage = deps.counted.damage;
+    this.#reader = new ContentReader({ ...deps, repository: deps.counted.repository, damage: this.#damage });
+  }
+
+  get status(): CheckStatus {
+    return {
+      checkedAt: this.#checkedAt,
+      checks: this.#checks,
+      everyMs: this.#everyMs,
+      readSince: this.#reader.readSince,
+      problems: this.#unusable.size,
+      problemsTotal: this.#problemsTotal,
+    };
+  }
+
+  async run(inspector: Inspector, signal: AbortSignal): Promise<void> {
+    const { clock, alarms } = this.#deps;
+    for (let failures = 0; !signal.aborted; ) {
+      let isSettled = false;
+      try {
+        isSettled = await this.check(inspector, signal);
+        failures = 0;
+        alarms.clear(null, 'verifyFailing');
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!(error instanceof DrError) && !isPortError(error)) throw error;
+        failures += 1;
+        const message = `The backups cannot be checked, so it is unknown whether they can be restored: ${causeOf(error)} Retrying.`;
+        if (failures >= FAILURES_TO_ALARM) alarms.raise('verifyFailing', null, message);
+      }
+      const isUrgent = !isSettled && failures < FAILURES_TO_ALARM;
+      await rest(clock, isUrgent ? Math.min(SOON_MS, this.#everyMs) : this.#everyMs, signal);
+    }
+  }
+
+  /** Runs one check. Returns false if the next one should follow soon. */
+  async check(inspector: Inspector, signal: AbortSignal): Promise<boolean> {
+    const cluster = inspector.cluster();
+    if (cluster === undefined) return false;
+    const began = this.#deps.clock.now();
+    const before = this.#problemsTotal;
+    const found = await this.#inspect(inspector, cluster, signal);
+    this.#checkedAt = began;
+    this.#checks += 1;
+    const isSettled = !(await this.#repairIfDue(found, this.#problemsTotal > before, signal));
+    await this.#damage.save(cluster, this.#deps.clock.now());
+    return isSettled;
+  }
+
+  async #inspect(inspector: Inspector, cluster: CheckedCluster, signal: AbortSignal): Promise<Inspection> {
+    const { everyMs, bytesPerHour } = this.#schedule;
+    const listDamaged = (): string => this.#damage.problems.map(({ key }) => key).join();
+    this.#deps.counted.requests = 0;
+    await this.#damage.load(cluster);
+    const first = await inspector.inspect();
+    const budget = (bytesPerHour * this.#everyMs) / HOUR_MS;
+    this.#everyMs = everyMs ?? Math.max(EVERY_MS, this.#deps.counted.requests * MS_PER_REQUEST);
+    const listed = await this.#confirm(inspector, first);
+    this.#report(listed);
+    const damaged = listDamaged();
+    await this.#reader.read(listed.keys, budget, signal);
+    if (listDamaged() === damaged) return listed;
+    const read = await this.#confirm(inspector, await inspector.inspect());
+    this.#report(read);
+    return read;
+  }
+
+  /** A concurrent prune or compaction looks like damage for a moment, so two inspections must agree on a new problem. */
+  async #confirm(inspector: Inspector, first: Inspection): Promise<Inspection> {
+    const suspected = new Set([...first.newest, ...first.older].map(({ key }) => key));
+    if ([...suspected].every((key) => this.#unusable.has(key))) return first;
+    const second = await inspector.inspect();
+    const isConfirmed = ({ key }: ObjectProblem): boolean => suspected.has(key) || this.#unusable.has(key);
+    return { ...second, newest: second.newest.filter(isConfirmed), older: second.older.filter(isConfirmed) };
+  }
+
+  #report(found: Inspection): void {
+    const { alarms } = this.#deps;
+    const { repository } = this.#deps.counted;
+    // An inspector sees a damaged object as missing.
+    const damaged = new Map(this.#damage.problems.map((problem) => [problem.key, problem]));
+    const index = (problems: readonly ObjectProblem[]): Map<string, ObjectProblem> =>
+      new Map(problems.map((problem) => [problem.key, damaged.get(problem.key) ?? problem]));
+    const newest = index(found.newest);
+    const all = index([...found.newest, ...damaged.values(), ...found.older]);
+    const added = [...all.values()].filter(({ key }) => !this.#unusable.has(key));
+    this.#unusable = new Set(all.keys());
+    this.#problemsTotal += added.length;
+    if (newest.size === 0) alarms.clear(null, 'backupDamaged');
+    else {
+      const message = `The newest backup in ${repository.url} is incomplete: ${describeFirst([...newest.values()])} The follower is replacing the objects that the cluster can still supply. If this alarm does not clear, run \`vlog-dr assess\`. \`vlog-dr doctor\` checks the bucket's lifecycle rules.`;
+      alarms.raise('backupDamaged', null, message);
+    }
+    const older = added.filter(({ key }) => !newest.has(key));
+    if (older.length === 0) return;
+    const message = `Older backups in ${repository.url} are affected: ${describeFirst(older)} Run \`vlog-dr backups verify --data\` to see what can still be restored.`;
+    alarms.once('olderBackupDamaged', null, message);
+  }
+
+  /** Returns whether a repair was attempted. */
+  async #repairIfDue(found: Inspection, hasNewProblem: boolean, signal: AbortSignal): Promise<boolean> {
+    if (this.#unusable.size === 0) return false;
+    this.#repair.leftMs -= this.#everyMs;
+    if (!hasNewProblem && this.#repair.leftMs >= 0) return false;
+    const waitMs = hasNewProblem ? this.#everyMs : Math.min(2 * this.#repair.waitMs, HOUR_MS);
+    this.#repair = { waitMs, leftMs: waitMs };
+    try {
+      await found.repair(signal);
+    } catch (error) {
+      if (signal.aborted || (!(error instanceof DrError) && !isPortError(error))) throw error;
+      this.#deps.reporter.warn(`Cannot replace the lost objects of the backup: ${causeOf(error)} Retrying.`);
+    }
+    return true;
+  }
+}
+
+function describeFirst([first, ...others]: readonly ObjectProblem[]): string {
+  const more = others.length === 0 ? '' : ` Other unusable objects: ${others.length}.`;
+  return `${first === undefined ? '' : describeProblem(first)}${more}`;
+}

@@ -1,0 +1,233 @@
+import type { LogId } from '../../core/ids.ts';
+import type { Room } from '../../core/logletState.ts';
+import { describeNonVoters } from '../../core/voters.ts';
+import type { MetaStoreHealth } from '../../log/metaStore.ts';
+import type { RepositoryGuarantees } from '../../repository/repository.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import { withMethods } from '../../system/ports.ts';
+import { Alarms, LogFollower } from '../native/follow/logFollower.ts';
+import type { RecordsStatus } from '../restate/follow/recordFollower.ts';
+import type { CheckStatus } from './checks/repositoryChecker.ts';
+import type { TestRestoreStatus } from './checks/testRestorer.ts';
+import {
+  type Alarm,
+  backOff,
+  type FollowDeps,
+  type LogStatus,
+  mayHeal,
+  newLogStatus,
+  rest,
+} from './status.ts';
+
+/** The current state of a follower, for the metrics and the final `ended` event. */
+export interface FollowStatus {
+  readonly logs: readonly LogStatus[];
+  readonly alarms: readonly Alarm[];
+  readonly metaStore: MetaStoreHealth['health'] | undefined;
+  /** The MetaStore's free space for registers. Absent if it was not checked. */
+  readonly metaStoreRoom?: Room | 'enough';
+  /**
+   * Whether the newest version of everything is in the repository, or has been missing for less than the grace period.
+   */
+  readonly isBackedUp: boolean;
+  /** Restate only. Restate keeps the chains of all logs in one register. */
+  readonly registers?: RegistersStatus;
+  /** Restate with `--data` only. `baseAt` is the time of the newest base that the records continue. */
+  readonly records?: RecordsStatus & { readonly baseAt?: number };
+  readonly checks?: CheckStatus;
+  /** With `--test-restore` only. */
+  readonly testRestore?: TestRestoreStatus;
+}
+
+export interface RegistersStatus {
+  /** The version of each register in the newest backup. */
+  readonly versions: ReadonlyMap<string, number>;
+  readonly snapshots: number;
+  readonly failures: number;
+  /** When the registers were last written to the repository or found there. */
+  readonly savedAt?: number;
+}
+
+/** What `backup --follow` runs, for every engine. */
+export interface BackupFollower {
+  /**
+   * Concurrent tasks also raise their alarms here, so that the status, the metrics and the final event include them.
+   */
+  readonly alarms: Alarms;
+  status(): FollowStatus;
+  /** Resolves when it was told to stop and everything has ended. `checked` is called after every check. */
+  run(signal: AbortSignal, checked?: () => Promise<void>): Promise<void>;
+}
+
+/**
+ * The interval between polls for changed registers. It is at least `ms`, and at least the duration of the last poll
+ * multiplied by `times`.
+ */
+const POLL = { ms: 50, times: 4 } as const;
+
+/**
+ * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at a time,
+ * and backs up new versions. A register is also checked as soon as its mark shows that it has changed.
+ */
+export class Follower implements BackupFollower {
+  readonly alarms: Alarms;
+  readonly #deps: FollowDeps;
+  readonly #guarantees: RepositoryGuarantees;
+  readonly #followers = new Map<LogId, LogFollower>();
+  /** The marks that were read just before the last check of the registers. */
+  #marks: ReadonlyMap<LogId, string> = new Map();
+  #pollMs: number = POLL.ms;
+  #metaStore: MetaStoreHealth['health'] | undefined;
+  #room: Room | 'enough' | undefined;
+  #knowsRepository = false;
+
+  constructor(deps: FollowDeps, guarantees: RepositoryGuarantees) {
+    this.#deps = deps;
+    this.alarms = new Alarms(deps.emit);
+    this.#guarantees = guarantees;
+  }
+
+  status(): FollowStatus {
+    const now = this.#deps.cluster.clock.now();
+    const logs = [...this.#followers.values()].map(({ status }) => status);
+    const isDue = ({ behindSince }: LogStatus) =>
+      behindSince !== undefined && now - behindSince > this.#deps.options.graceMs;
+    const alarms = this.alarms.all();
+    return {
+      logs,
+      alarms,
+      metaStore: this.#metaStore,
+      ...(this.#room && { metaStoreRoom: this.#room }),
+      isBackedUp:
+        this.#metaStore !== undefined &&
+        !logs.some(isDue) &&
+        alarms.every(({ kind }) => kind === 'repositoryUnsafe' || kind === 'metaStoreDegraded'),
+    };
+  }
+
+  async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
+    const { problems } = this.#guarantees;
+    if (problems.length > 0) this.alarms.raise('repositoryUnsafe', null, problems.join(' '));
+    await Promise.all([this.#checkAgainAndAgain(signal, checked), this.#assessAgainAndAgain(signal)]);
+  }
+
+  async #checkAgainAndAgain(signal: AbortSignal, checked: () => Promise<void>): Promise<void> {
+    const { cluster, options } = this.#deps;
+    const { clock } = cluster;
+    let allDueAt = 0;
+    for (let failures = 0; !signal.aborted; ) {
+      // After a failure, check every register, whether or not it has changed.
+      const which = failures > 0 || clock.now() >= allDueAt ? 'all' : 'moved';
+      failures = (await this.#check(which, signal)) ? 0 : failures + 1;
+      if (which === 'all') {
+        await checked();
+        allDueAt = clock.now() + options.checkMs;
+      }
+      if (failures === 0) await rest(clock, Math.min(this.#pollMs, options.checkMs), signal);
+      else await backOff(cluster, { failures, mostMs: options.checkMs }, signal);
+    }
+  }
+
+  /** Returns whether every check succeeded. */
+  async #check(which: 'all' | 'moved', signal: AbortSignal): Promise<boolean> {
+    const { snapshots, options } = this.#deps;
+    try {
+      await this.#followKnown();
+      const before = this.#marks;
+      this.#marks = await this.#readMarks();
+      const pool = new TaskPool(options.uploads);
+      let isWhole = true;
+      for (const [logId, follower] of this.#followers)
+        if (which === 'all' || this.#marks.get(logId) !== before.get(logId))
+          await pool.begin(async () => {
+            if (!signal.aborted) isWhole = (await follower.check(signal)) && isWhole;
+          });
+      await pool.end();
+      if (which === 'all') await this.#checkHealth();
+      return isWhole;
+    } catch (error) {
+      if (!mayHeal(error)) throw error;
+      this.#metaStore = undefined;
+      this.alarms.raise(
+        'metaStoreFailing',
+        null,
+        `Cannot compare the registers with ${snapshots.repository.url}: ${error.message} Retrying.`,
+      );
+      return false;
+    }
+  }
+
+  async #readMarks(): Promise<ReadonlyMap<LogId, string>> {
+    const { clock, metaStore } = this.#deps.cluster;
+    const began = clock.now();
+    const marks = await metaStore.marks();
+    this.#pollMs = Math.max(POLL.ms, POLL.times * (clock.now() - began));
+    for (const logId of marks.keys()) this.#follow(logId);
+    return marks;
+  }
+
+  async #checkHealth(): Promise<void> {
+    const { health, members } = await this.#deps.cluster.metaStore.health();
+    this.#metaStore = health;
+    const rooms = members.map(({ room }) => room);
+    this.#room = (['none', 'little'] as const).find((room) => rooms.includes(room)) ?? 'enough';
+    this.alarms.clear(null, 'metaStoreFailing');
+    if (health === 'ok') return this.alarms.clear(null, 'metaStoreDegraded');
+    const silent = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
+    const nonVoters = describeNonVoters({ kind: this.#deps.cluster.metaStore.description.kind, members });
+    if (silent.length === 0 && nonVoters !== undefined)
+      return this.alarms.raise('metaStoreDegraded', null, `The MetaStore is ${health}: ${nonVoters}`);
+    this.alarms.raise(
+      'metaStoreDegraded',
+      null,
+      `The MetaStore is ${health}: ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not answer.`,
+    );
+  }
+
+  /** A log that only the repository knows has lost its register. It is followed too, so that it raises an alarm. */
+  async #followKnown(): Promise<void> {
+    if (this.#knowsRepository) return;
+    try {
+      for await (const logId of this.#deps.snapshots.listLogs()) this.#follow(logId);
+      this.#knowsRepository = true;
+      this.alarms.clear(null, 'repositoryFailing');
+    } catch (error) {
+      if (!mayHeal(error)) throw error;
+      const message = `Cannot list the repository: ${error.message} Retrying.`;
+      this.alarms.raise('repositoryFailing', null, message);
+    }
+  }
+
+  #follow(logId: LogId): void {
+    if (this.#followers.has(logId)) return;
+    const parts = { alarms: this.alarms, isUnsafe: !this.#guarantees.createIfAbsent };
+    this.#followers.set(logId, new LogFollower(this.#deps, { ...parts, status: newLogStatus(logId) }));
+  }
+
+  async #assessAgainAndAgain(signal: AbortSignal): Promise<void> {
+    const { cluster, options } = this.#deps;
+    while (!signal.aborted && options.assessMs > 0) {
+      await assessLogs(this.#deps, this.#guarantees, (logId) => this.#followers.get(logId)?.status);
+      await rest(cluster.clock, options.assessMs, signal);
+    }
+  }
+}
+
+/** Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a rebuild now. */
+async function assessLogs(
+  { cluster, snapshots, assess }: FollowDeps,
+  guarantees: RepositoryGuarantees,
+  statusOf: (logId: LogId) => LogStatus | undefined,
+): Promise<void> {
+  // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects are locked.
+  const known = snapshots.through((repository) => withMethods(repository, { probe: async () => guarantees }));
+  try {
+    for (const { logId, margin, verdict } of await assess({ ...cluster, snapshots: known })) {
+      const status = statusOf(logId);
+      if (status !== undefined) Object.assign(status, { margin, verdict });
+    }
+  } catch (error) {
+    if (!mayHeal(error)) throw error;
+    cluster.reporter.warn(`The cluster could not be assessed: ${error.message}`);
+  }
+}

@@ -1,0 +1,141 @@
+import { causeOf, DrError, ignorePortError, isPortError } from '../../core/errors.ts';
+import type { PointRef, RestorePoints } from '../../repository/restorePoints.ts';
+import { findRetentionClock } from '../../repository/retentionPolicy.ts';
+import type { Clock, Reporter } from '../../system/ports.ts';
+import type { Alarms } from '../native/follow/logFollower.ts';
+import type { Limits } from '../retention.ts';
+import { type FollowEvent, rest } from './status.ts';
+
+interface KeeperOptions {
+  readonly everyMs: number;
+  /** The newest `keep` points are kept. Other points are also kept until they are older than `keepMs`. */
+  readonly limits: (cluster: string) => Promise<Limits>;
+}
+
+interface KeeperDeps {
+  readonly points: RestorePoints;
+  /** The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is created. */
+  readonly cluster?: string;
+  readonly clock: Clock;
+  readonly reporter: Pick<Reporter, 'warn'>;
+  readonly alarms: Alarms;
+  readonly emit: (event: FollowEvent) => void;
+  readonly make: () => Promise<Omit<Extract<FollowEvent, { event: 'restorePoint' }>, 'event' | 'deleted'>>;
+  /** Deletes the data that only deleted points of this cluster needed. */
+  readonly pruneData?: (cluster: string) => Promise<unknown>;
+}
+
+/** The delay before a retry. It is not shorter, because each try pauses the appends of all logs. */
+const RETRY_MS = 60_000;
+
+/** Makes restore points at intervals until it is told to stop, and deletes old ones. */
+export class PointKeeper {
+  readonly #deps: KeeperDeps;
+  readonly #options: KeeperOptions;
+  /** Whether the warning that old points cannot be deleted has been printed. */
+  #saidThatTheyStay = false;
+  #newest: Pick<PointRef, 'id' | 'at'> | undefined;
+  #wake = new AbortController();
+
+  constructor(deps: KeeperDeps, options: KeeperOptions) {
+    this.#deps = deps;
+    this.#options = options;
+  }
+
+  /** The newest point that this follower created. */
+  get newest(): Pick<PointRef, 'id' | 'at'> | undefined {
+    return this.#newest;
+  }
+
+  /** Creates the next point at once. */
+  request(): void {
+    this.#wake.abort();
+  }
+
+  /** When told to stop, resolves after the point that is being created. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, cluster } = this.#deps;
+    const { everyMs, limits } = this.#options;
+    // The options are stored at once, because the first point may be hours away. A failure is reported by the first prune.
+    if (cluster !== undefined) await ignorePortError(() => limits(cluster));
+    let due = await this.#firstDue();
+    signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
+    while (!signal.aborted) {
+      await rest(clock, Math.max(0, due - clock.now()), this.#wake.signal);
+      this.#wake = new AbortController();
+      if (signal.aborted) return;
+      due = clock.now() + ((await this.#makeOne(signal)) ? everyMs : Math.min(everyMs, RETRY_MS));
+    }
+  }
+
+  /**
+   * After a restart, continues the schedule from the newest point. A point dated in the future came from a clock that
+   * was ahead, and is ignored.
+   */
+  async #firstDue(): Promise<number> {
+    const { points, cluster, clock } = this.#deps;
+    if (cluster === undefined) return 0;
+    const newest = (await points.list(cluster).catch(() => [])).at(-1);
+    return newest === undefined || newest.at > clock.now() ? 0 : newest.at + this.#options.everyMs;
+  }
+
+  async #makeOne(signal: AbortSignal): Promise<boolean> {
+    try {
+      const { id, at, pauseMs, tries } = await this.#deps.make();
+      this.#newest = { id, at };
+      this.#deps.alarms.clear(null, 'restorePointFailing');
+      this.#deps.emit({ event: 'restorePoint', id, at, pauseMs, tries, deleted: await this.#prune(id) });
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      const message = `No restore point was created: ${error.message} Retrying.`;
+      this.#deps.alarms.raise('restorePointFailing', null, message);
+      return false;
+    }
+  }
+
+  /**
+   * A failure to delete old points only causes a warning: the new point is valid, and an account without permission to
+   * delete is a sensible setup.
+   */
+  async #prune(newest: string): Promise<string[]> {
+    const { points, reporter } = this.#deps;
+    const deleted: string[] = [];
+    try {
+      const all = await points.list();
+      const cluster = all.find(({ id }) => id === newest)?.cluster;
+      if (cluster === undefined) return [];
+      const old = await this.#old(all, cluster);
+      for (const ref of old) {
+        await points.remove(ref);
+        deleted.push(ref.id);
+      }
+      if (old.length > 0) await this.#deps.pruneData?.(cluster);
+      this.#saidThatTheyStay = false;
+    } catch (error) {
+      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      if (!this.#saidThatTheyStay)
+        reporter.warn(`Cannot delete old restore points: ${causeOf(error)} New ones are still created.`);
+      this.#saidThatTheyStay = true;
+    }
+    return deleted;
+  }
+
+  async #old(all: readonly PointRef[], cluster: string): Promise<PointRef[]> {
+    const { points, clock } = this.#deps;
+    const limits = await this.#options.limits(cluster);
+    const own = all.filter((ref) => limits.clusters.includes(ref.cluster));
+    const now = await findRetentionClock(points.repository, own, clock.now());
+    return prunablePoints(own, { ...limits, now });
+  }
+}
+
+/** `refs` must be sorted oldest first. A named point was created deliberately, so it is never pruned. Pure. */
+export function prunablePoints(
+  refs: readonly PointRef[],
+  { keep, keepMs, now }: Pick<Limits, 'keep' | 'keepMs'> & { readonly now: number },
+): PointRef[] {
+  const unnamed = refs.filter(({ name }) => name === undefined);
+  return unnamed.slice(0, Math.max(0, unnamed.length - keep)).filter(({ at }) => at < now - keepMs);
+}

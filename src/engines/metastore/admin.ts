@@ -1,0 +1,127 @@
+import { z } from 'zod';
+import type { MemberConfig } from '../../config/members.ts';
+import type { Chain } from '../../core/chain.ts';
+import type { Frozen } from '../../core/codec/common.ts';
+import type { RegisterSet } from '../../core/registerSet.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
+import type { RegisterStore } from '../../log/registerStore.ts';
+
+/** The status that one configured member reports. It is read from that member alone, so it may be stale. */
+export interface MemberStatus extends MemberConfig {
+  /**
+   * `serves` means that a linearizable read through the member succeeds. `alone` means that it answers but has no
+   * majority.
+   */
+  readonly state: 'serves' | 'alone' | 'silent';
+  /** The engine's own ids, as it writes them. */
+  readonly clusterId?: string;
+  readonly memberId?: string;
+  readonly revision?: string;
+  /** The peer addresses of the voting members, according to this member. */
+  readonly peers: readonly string[];
+  /** `false` for a learner, which has the data but no vote. Its state is `alone`, even while the others serve. */
+  readonly isVoter?: false;
+  /** Present if the member runs on this machine and its process is known to have exited. */
+  readonly ended?: true;
+  readonly detail?: string;
+}
+
+/** A possible source of surviving data: a member that answers (by name), or a path that the operator gives. */
+export interface SurvivorSource {
+  readonly origin: 'member' | 'data directory' | 'snapshot';
+  readonly name: string;
+}
+
+export interface SurvivorCopy {
+  readonly engine: 'etcd' | 'zookeeper' | 'file';
+  readonly revision?: string;
+  /** The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged. */
+  readonly otherKeys: number;
+  /**
+   * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built from this
+   * survivor.
+   */
+  readonly sound: boolean;
+  /** Full sentences that say which parts cannot be used. */
+  readonly problems: readonly string[];
+}
+
+/** A survivor with the data that vlog-dr manages: the chains of native logs, or the registers of Restate. */
+export type SurvivorContents = SurvivorCopy & { readonly chains: readonly Chain[] };
+export type SurvivorSet = SurvivorCopy & { readonly registers: RegisterSet };
+
+/**
+ * A new one-member cluster. It has a new token, so its members and those of an older cluster cannot join each other.
+ */
+export interface NewCluster {
+  readonly runId: string;
+  readonly token: string;
+  readonly first: MemberConfig;
+  /** A survivor of which this run has saved a copy. If absent, the cluster starts empty. */
+  readonly from?: SurvivorSource;
+}
+
+/** A member that was started, and where its previous data directory was moved to. */
+export const startedMemberSchema = z.strictObject({ name: z.string(), movedTo: z.string().exactOptional() });
+export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
+
+/**
+ * Manages the processes and data directories of a MetaStore's members, for recovery from a lost majority. It makes no
+ * decisions. Every call is idempotent within a run, even after a crash partway through the call. It throws `PortError`
+ * if a member misbehaves, and `DrError` if a path that the operator gave cannot be used.
+ */
+export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents> {
+  readonly kind: 'etcd' | 'zookeeper' | 'file';
+  /** Who starts and stops members. With `operator`, vlog-dr prints instructions and waits for them to take effect. */
+  readonly controlledBy: 'tool' | 'operator';
+  readonly members: readonly MemberConfig[];
+
+  /** Asks every configured address. Changes nothing. */
+  observe(): Promise<readonly MemberStatus[]>;
+
+  /**
+   * Finds survivors on this machine that the operator has not named. It looks in the data directories of these members,
+   * and in the copies saved by the last run that stopped before opening its cluster. Those copies matter because that
+   * run may already have moved the only survivor aside.
+   */
+  leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
+
+  /**
+   * Copies a survivor and reads the copy. The original is never opened. With `keep` the copy stays in that run's
+   * directory, and a later call of the run reads the same copy.
+   */
+  read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<Contents>;
+
+  /**
+   * Starts the new cluster on loopback, where no client or other member can reach it, and passes its registers to
+   * `use`. It then saves the cluster to a file and stops it. `clusterId` is the engine's own id, which the cluster
+   * keeps after `open`.
+   */
+  isolated<T>(
+    cluster: NewCluster,
+    use: (registers: Registers) => Promise<T>,
+  ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }>;
+
+  /**
+   * Stops any process on this member's addresses, and starts the saved cluster there. The old data is moved, not
+   * deleted.
+   */
+  open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember>;
+
+  /**
+   * Adds one member to the serving cluster. The member has no vote until it has caught up, so a wrong address cannot
+   * cost the quorum. Resolves once a linearizable read through the member succeeds.
+   */
+  add(
+    member: MemberConfig,
+    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
+  ): Promise<StartedMember>;
+
+  /** Returns a client for the registers that these members serve. The caller must close it. */
+  registers(members: readonly MemberConfig[]): Registers;
+
+  close(): Promise<void>;
+}
+
+/** The admin for an engine that keeps its registers in its own etcd. */
+export type RegisterStoreAdmin = MetaStoreAdmin<RegisterStore, SurvivorSet>;

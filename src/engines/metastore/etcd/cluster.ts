@@ -1,0 +1,181 @@
+import { Buffer } from 'node:buffer';
+import { z } from 'zod';
+import type { MemberConfig } from '../../../config/members.ts';
+import { messageOf, PortError } from '../../../core/errors.ts';
+import { isFromLearner } from '../../../log/metastore/etcd/failures.ts';
+import type { Call } from '../../../log/metastore/etcd/gateway.ts';
+import type { MemberStatus } from '../admin.ts';
+import type { Gateway } from './options.ts';
+
+/**
+ * Calls to etcd's management API, each sent to a single member. 64-bit numbers are strings, and are omitted if zero.
+ */
+const nothing = z.strictObject({});
+const header = z.object({ cluster_id: z.string(), member_id: z.string(), revision: z.string().default('0') });
+const memberList = z
+  .array(
+    z.object({
+      ID: z.string(),
+      peerURLs: z.array(z.string()).default([]),
+      isLearner: z.boolean().default(false),
+    }),
+  )
+  .default([]);
+
+const STATUS = {
+  path: '/v3/maintenance/status',
+  request: nothing,
+  reply: z.object({
+    header,
+    version: z.string(),
+    leader: z.string().default('0'),
+    isLearner: z.boolean().default(false),
+  }),
+};
+const MEMBERS = {
+  path: '/v3/cluster/member/list',
+  request: nothing,
+  reply: z.object({ members: memberList }),
+};
+const ADD = {
+  path: '/v3/cluster/member/add',
+  request: z.strictObject({ peerURLs: z.array(z.string()).length(1), isLearner: z.literal(true) }),
+  reply: z.object({ members: memberList }),
+};
+const PROMOTE = {
+  path: '/v3/cluster/member/promote',
+  request: z.strictObject({ ID: z.string() }),
+  reply: z.object({}),
+};
+const COUNT = {
+  path: '/v3/kv/range',
+  request: z.strictObject({ key: z.string(), range_end: z.string(), count_only: z.literal(true) }),
+  reply: z.object({ count: z.string().default('0') }),
+};
+
+type ListedMember = z.infer<typeof memberList>[number];
+
+export class EtcdCalls {
+  readonly #open: (endpoint: string) => Gateway;
+  readonly #gateways = new Map<string, Gateway>();
+
+  constructor(open: (endpoint: string) => Gateway) {
+    this.#open = open;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#gateways.values()].map((gateway) => gateway.close()));
+  }
+
+  /**
+   * Reports an unreachable member as `silent` instead of throwing. It throws if a member denies access, because that
+   * member is alive and must not be treated as dead.
+   */
+  async observe(member: MemberConfig): Promise<MemberStatus> {
+    try {
+      const { header, version, leader, isLearner } = await this.#ask(member, STATUS, {});
+      const { cluster_id: clusterId, member_id: memberId, revision } = header;
+      // A learner refuses to list the members, and refuses linearizable reads.
+      if (isLearner) return { ...asLearner(member), clusterId, memberId, revision };
+      const members = (await this.list(member)).filter(({ isLearner }) => !isLearner);
+      const peers = members.flatMap(({ peerURLs }) => peerURLs);
+      const problem = await this.#problemWith(member, leader);
+      const state = problem === undefined ? 'serves' : 'alone';
+      const detail = `etcd ${version}${problem === undefined ? '' : `, ${problem}`}`;
+      return { ...member, state, clusterId, memberId, revision, peers, detail };
+    } catch (error) {
+      throwIfDenied(error, member.clientUrl);
+      if (isFromLearner(error)) return asLearner(member);
+      return { ...member, state: 'silent', peers: [], detail: messageOf(error) };
+    }
+  }
+
+  /** The leader that a member reports may be gone. Only a linearizable read proves that there is a majority. */
+  async #problemWith(member: MemberConfig, leader: string): Promise<string | undefined> {
+    if (leader === '0') return 'without a leader';
+    return await this.countAll(member).then(
+      () => undefined,
+      (error: unknown) => `linearizable reads fail: ${messageOf(error)}`,
+    );
+  }
+
+  /** A learner refuses snapshots before etcd 3.5, and always refuses logins. `etcdctl` would retry for minutes. */
+  async assertServesSnapshots(member: Pick<MemberConfig, 'clientUrl'>): Promise<void> {
+    const refuses = await this.#ask(member, STATUS, {}).then(
+      ({ isLearner, version }) => isLearner && version.startsWith('3.4.'),
+      isFromLearner,
+    );
+    if (!refuses) return;
+    throw new PortError('unavailable', {
+      subject: `etcd at ${member.clientUrl}`,
+      message:
+        'it is a learner, and serves no snapshot. To use its data, stop it and give `--snapshot DIR/member/snap/db`, where DIR is its data directory',
+      isTransient: false,
+    });
+  }
+
+  async list(member: MemberConfig): Promise<readonly ListedMember[]> {
+    return (await this.#ask(member, MEMBERS, {})).members;
+  }
+
+  async addLearner(through: MemberConfig, peerUrl: string): Promise<void> {
+    await this.#ask(through, ADD, { peerURLs: [peerUrl], isLearner: true });
+  }
+
+  async promote(through: MemberConfig, memberId: string): Promise<void> {
+    await this.#ask(through, PROMOTE, { ID: memberId });
+  }
+
+  /** Counts all keys of this etcd with a linearizable read. */
+  async countAll(member: Pick<MemberConfig, 'clientUrl'>): Promise<number> {
+    return await this.#count(member, '\0', '\0');
+  }
+
+  async countUnder(member: Pick<MemberConfig, 'clientUrl'>, prefix: string): Promise<number> {
+    return await this.#count(member, `${prefix}/`, `${prefix}0`);
+  }
+
+  async #count(member: Pick<MemberConfig, 'clientUrl'>, from: string, to: string): Promise<number> {
+    const [key, range_end] = [base64(from), base64(to)];
+    return Number((await this.#ask(member, COUNT, { key, range_end, count_only: true })).count);
+  }
+
+  async status(member: Pick<MemberConfig, 'clientUrl'>) {
+    const { header } = await this.#ask(member, STATUS, {});
+    return { clusterId: header.cluster_id, memberId: header.member_id, revision: header.revision };
+  }
+
+  #ask<Request, Reply>(
+    { clientUrl }: Pick<MemberConfig, 'clientUrl'>,
+    call: Call<Request, Reply>,
+    request: NoInfer<Request>,
+  ): Promise<Reply> {
+    const gateway = this.#gateways.get(clientUrl) ?? this.#open(clientUrl);
+    this.#gateways.set(clientUrl, gateway);
+    return gateway.ask(clientUrl, call, request);
+  }
+}
+
+function asLearner(member: MemberConfig): MemberStatus {
+  return { ...member, state: 'alone', isVoter: false, peers: [], detail: 'it is a learner, and has no vote' };
+}
+
+/** Whether the members that answer form a majority that has no leader yet. */
+export function isElecting(observed: readonly MemberStatus[]): boolean {
+  if (observed.some(({ state }) => state === 'serves')) return false;
+  const alone = observed.filter(({ state, isVoter }) => state === 'alone' && isVoter !== false);
+  return alone.some(({ clusterId, peers }) => {
+    const together = alone.filter((one) => one.clusterId === clusterId);
+    return together.length * 2 > peers.length;
+  });
+}
+
+/** Rethrows an access denial as a `PortError` of kind `denied`. */
+export function throwIfDenied(error: unknown, endpoint: string): void {
+  if (!(error instanceof Error) || !('reason' in error) || error.reason !== 'denied') return;
+  throw new PortError('denied', { subject: `etcd at ${endpoint}`, message: error.message, cause: error });
+}
+
+function base64(text: string): string {
+  return Buffer.from(text, 'utf8').toString('base64');
+}

@@ -1,0 +1,213 @@
+import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { MemberConfig } from '../../../config/members.ts';
+import { shellText } from '../../../core/commandLine.ts';
+import { DrError, PortError } from '../../../core/errors.ts';
+import { exists, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
+import type { Reporter } from '../../../system/ports.ts';
+import { endProcess, processIn, processState, startInBackground } from '../../../system/processes.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import { cleanEnvironment, programFailed } from './isolated.ts';
+import {
+  type EtcdAdminOptions,
+  initialCluster,
+  type MemberControl,
+  memberFlags,
+  type RunPaths,
+} from './options.ts';
+import { restore, restoreFlags } from './survivors.ts';
+
+/** Shorter than the seven seconds that etcd itself would wait; see `startJoining`. */
+const SNAPSHOT_MS = 5_000;
+const POLL_MS = 20;
+
+/**
+ * Controls members that run on this machine. A member is replaced in the following order, and every step leaves a trace
+ * on disk that shows a later run that it was done:
+ *
+ *   1. Stop the old process, so that nothing writes to the directory that is moved.
+ *   2. Move the old directory to `<data>.<run>.old`, once. The marker `<name>.cleared` prevents the new directory from
+ *      being mistaken for the old one.
+ *   3. Restore into `<data>.<run>.new`, then write the marker `<name>.restored`, so that a partly restored directory is
+ *      never started.
+ *   4. Move the new directory into place, and start the member.
+ */
+export class LocalControl implements MemberControl {
+  readonly whose = 'tool';
+  readonly patienceMs = 60_000;
+  readonly #options: EtcdAdminOptions;
+  readonly #runDir: string;
+
+  constructor(options: EtcdAdminOptions, runDir: string) {
+    this.#options = options;
+    this.#runDir = runDir;
+  }
+
+  async hasEnded(member: MemberConfig): Promise<boolean> {
+    return (await this.#state(member)) === 'gone';
+  }
+
+  async clear(member: MemberConfig, run: RunPaths): Promise<string | undefined> {
+    const mark = join(run.dir, `${member.name}.cleared`);
+    const dataDir = dataDirOf(member);
+    const old = `${dataDir}.${run.runId}.old`;
+    if (await exists(mark)) return (await exists(old)) ? old : undefined;
+    await this.#stop(member);
+    if ((await exists(dataDir)) && !(await exists(old))) {
+      await rename(dataDir, old);
+      await syncDirectory(dirname(dataDir));
+    }
+    await writeMark(mark);
+    return (await exists(old)) ? old : undefined;
+  }
+
+  async startFirst(
+    member: MemberConfig,
+    run: RunPaths,
+    { file, token }: { readonly file: string; readonly token: string },
+  ): Promise<void> {
+    if ((await this.#state(member)) === 'running') return;
+    const dataDir = dataDirOf(member);
+    const fresh = `${dataDir}.${run.runId}.new`;
+    const mark = join(run.dir, `${member.name}.restored`);
+    if (!(await exists(mark))) {
+      await makeDirectory(dirname(dataDir));
+      await restore(file, { dataDir: fresh, name: member.name, peerUrl: member.peerUrl, token });
+      await writeMark(mark);
+    }
+    if (await exists(fresh)) await rename(fresh, dataDir);
+    await syncDirectory(dirname(dataDir));
+    await this.#start(member, [
+      '--initial-cluster',
+      initialCluster([member]),
+      '--initial-cluster-token',
+      token,
+    ]);
+  }
+
+  async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
+    if ((await this.#state(member)) === 'running') return;
+    await makeDirectory(dirname(dataDirOf(member)));
+    const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
+    await this.#start(member, flags);
+    // The member's first request to the leader is lost when a snapshot arrives. A restart avoids the seven seconds that
+    // it would wait before retrying.
+    if (!(await this.#hasSnapshot(member))) return;
+    await this.#stop(member, SNAPSHOT_MS);
+    await this.#start(member, flags);
+  }
+
+  async #hasSnapshot(member: MemberConfig): Promise<boolean> {
+    const { clock } = this.#options;
+    const dir = join(dataDirOf(member), 'member', 'snap');
+    return await pollUntil(clock, { forMs: SNAPSHOT_MS, everyMs: POLL_MS }, async () =>
+      (await readdir(dir).catch(() => [])).some((name) => name.endsWith('.snap')),
+    );
+  }
+
+  #file({ name }: MemberConfig): string {
+    return join(this.#runDir, `${name}.json`);
+  }
+
+  async #state(member: MemberConfig) {
+    return await processState(await processIn(this.#file(member)));
+  }
+
+  async #stop(member: MemberConfig, graceMs = 0): Promise<void> {
+    const identity = await processIn(this.#file(member));
+    if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
+    await rm(this.#file(member), { force: true });
+  }
+
+  async #start(member: MemberConfig, flags: readonly string[]): Promise<void> {
+    await makeDirectory(this.#runDir);
+    const { maxRequestBytes } = this.#options;
+    const limit = maxRequestBytes === undefined ? [] : ['--max-request-bytes', String(maxRequestBytes)];
+    const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...limit, ...LOGGING];
+    const place = { file: this.#file(member), output: join(this.#runDir, `${member.name}.output.txt`) };
+    const started = startInBackground('etcd', all, { ...place, env: cleanEnvironment() });
+    const lives = await started.catch((error: unknown) => Promise.reject(programFailed('etcd', error)));
+    if (!lives)
+      throw new PortError('unavailable', {
+        subject: `etcd ${member.name}`,
+        message: 'the process exited during startup',
+      });
+  }
+}
+
+const LOGGING = ['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'warn'];
+
+function dataDirOf({ name, dataDir }: MemberConfig): string {
+  if (dataDir !== undefined) return dataDir;
+  throw new DrError('E_CONFIG', {
+    message: `No data directory is configured for etcd member ${name}. The member was not changed.`,
+    hint: 'Add `dataDir` to its entry in `metaStore.members`.',
+    context: { member: name },
+  });
+}
+
+async function writeMark(path: string): Promise<void> {
+  await makeDirectory(dirname(path));
+  await writeFile(path, '');
+  await syncDirectory(dirname(path));
+}
+
+/**
+ * Controls members on hosts that vlog-dr cannot reach. It prints the exact commands for each host, and the run
+ * continues once they take effect: the member's address reports the new cluster's id, and a read succeeds.
+ */
+export class OperatorControl implements MemberControl {
+  readonly whose = 'operator';
+  /** The operator needs time to read the instructions, reach the hosts and copy files. */
+  readonly patienceMs = 60 * 60_000;
+  readonly #reporter: Reporter;
+
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter;
+  }
+
+  async hasEnded(): Promise<boolean> {
+    return false;
+  }
+
+  async clear(member: MemberConfig, { runId }: RunPaths): Promise<undefined> {
+    const dataDir = usualDataDir(member);
+    this.#report(member, [
+      '# stop and disable the old etcd, and keep its data:',
+      'systemctl disable --now etcd',
+      `[ ! -e ${dataDir} ] || mv ${dataDir} ${dataDir}.${runId}.old`,
+    ]);
+  }
+
+  async startFirst(
+    member: MemberConfig,
+    _: RunPaths,
+    { file, token }: { readonly file: string; readonly token: string },
+  ): Promise<void> {
+    const dataDir = usualDataDir(member);
+    this.#report(member, [
+      `# copy ${file} from this machine to that host as recovered.db, then run:`,
+      `ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
+      '# start etcd with its previous settings (certificates, system user) and these flags:',
+      `etcd ${shellText([...memberFlags(member, dataDir), '--initial-cluster', initialCluster([member])])} ${shellText(['--initial-cluster-token', token])}`,
+    ]);
+  }
+
+  async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
+    const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
+    this.#report(member, [
+      '# start etcd with an empty data directory, its previous settings, and these flags:',
+      `etcd ${shellText([...memberFlags(member, usualDataDir(member)), ...flags])}`,
+    ]);
+  }
+
+  #report({ name, clientUrl, location }: MemberConfig, lines: readonly string[]): void {
+    const place = location === undefined ? '' : `, ${location}`;
+    this.#reporter.note([`On the host of ${name} (${clientUrl}${place}):`, ...lines].join('\n    '));
+  }
+}
+
+/** The configured data directory, or else the default of the Debian package. */
+function usualDataDir({ dataDir }: MemberConfig): string {
+  return dataDir ?? '/var/lib/etcd/default';
+}

@@ -1,0 +1,121 @@
+import { join } from 'node:path';
+import type { Config, EtcdConfig, RestateConfig } from '../../config/config.ts';
+import type { MemberConfig } from '../../config/members.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { DrError } from '../../core/errors.ts';
+import type { MetaStore } from '../../log/metaStore.ts';
+import { EtcdMetaStore } from '../../log/metastore/etcd/etcdMetaStore.ts';
+import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
+import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
+import type { Clock, Reporter } from '../../system/ports.ts';
+import { etcdOptions, readCredential } from '../credentials.ts';
+import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
+import { chainsIn, type Engine, type EtcdAdminOptions, registersIn } from './etcd/options.ts';
+
+interface Context {
+  readonly clock: Clock;
+  readonly reporter: Reporter;
+}
+
+/** The members of the configured MetaStore, as processes with data directories. */
+export async function openMetaStoreAdmin(config: Config, context: Context): Promise<MetaStoreAdmin> {
+  const { metaStore, cluster, timeouts } = config;
+  if (metaStore.kind === 'zookeeper') {
+    const { readZooKeeperOptions } = await import('./zookeeper/connect.ts');
+    const { ZooKeeperAdmin } = await import('./zookeeper/zooKeeperAdmin.ts');
+    const driver = readZooKeeperOptions(metaStore, { clusterId: cluster.id, timeoutMs: timeouts.requestMs });
+    return new ZooKeeperAdmin({
+      ...context,
+      config: metaStore,
+      driver,
+      logletUrl: config.zookeeper?.url,
+      workDir: join(config.stateDir, 'force-new-cluster'),
+    });
+  }
+  const isEtcd = metaStore.kind === 'etcd';
+  const etcd: EtcdConfig = isEtcd
+    ? metaStore
+    : { kind: 'etcd', endpoints: [], prefix: `/vlog-dr/${cluster.id}` };
+  const reach = etcdOptions(etcd, { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs });
+  const engine: Engine<MetaStore, Pick<SurvivorContents, 'chains'>> = {
+    prefix: etcd.prefix,
+    openRegisters: (endpoints) => new EtcdMetaStore({ ...reach, endpoints }),
+    read: async (store) => {
+      const { chains, problems } = await chainsIn(store);
+      return { held: { chains }, problems };
+    },
+    openFile: async (dir) => {
+      const { openFileMetaStore } = await import('../../log/metastore/file.ts');
+      return await openFileMetaStore({ dir, clusterId: cluster.id });
+    },
+  };
+  const members = isEtcd ? membersOf(config, metaStore) : [];
+  const options = await optionsOf(config, { etcd, reach, members }, context);
+  const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
+  return new EtcdAdmin(options, engine, isEtcd ? 'etcd' : 'file');
+}
+
+/** The members of the etcd in which Restate keeps its registers. */
+export async function openRegisterStoreAdmin(
+  config: RestateConfig,
+  etcd: Omit<EtcdConfig, 'prefix'>,
+  context: Context,
+): Promise<RegisterStoreAdmin> {
+  const { requestMs } = config.timeouts;
+  const reach = etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs: requestMs });
+  const engine: Engine<EtcdRegisterStore, Pick<SurvivorSet, 'registers'>> = {
+    openRegisters: (endpoints) => new EtcdRegisterStore({ ...reach, endpoints }),
+    read: async (store) => {
+      const { registers, problems } = await registersIn(store);
+      return { held: { registers }, problems, keys: await store.countOf(registers) };
+    },
+  };
+  const options = await optionsOf(config, { etcd, reach, members: membersOf(config, etcd) }, context);
+  const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
+  return new EtcdAdmin(options, engine, 'etcd');
+}
+
+/** The options for connecting to members and their copies, with the configured user and certificates. */
+async function optionsOf(
+  { stateDir }: Pick<Config, 'stateDir'>,
+  store: {
+    readonly etcd: Omit<EtcdConfig, 'prefix'>;
+    readonly reach: GatewayOptions;
+    readonly members: readonly MemberConfig[];
+  },
+  context: Context,
+): Promise<EtcdAdminOptions> {
+  const { etcd, reach, members } = store;
+  return {
+    ...context,
+    members,
+    workDir: join(stateDir, 'force-new-cluster'),
+    openGateway: (endpoint: string) => new EtcdGateway({ ...reach, endpoints: [endpoint] }),
+    credentials: credentialsOf(etcd),
+    ...omitUndefined({ maxRequestBytes: etcd.maxRequestBytes }),
+    ...(etcd.localRunDir !== undefined && { localRunDir: etcd.localRunDir }),
+  };
+}
+
+function credentialsOf(etcd: Omit<EtcdConfig, 'prefix'>): Record<string, string> {
+  const { caFile, certFile, keyFile, username, passwordFile } = etcd;
+  return {
+    ...omitUndefined({ ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile }),
+    ...(username !== undefined &&
+      passwordFile !== undefined && {
+        ETCDCTL_USER: `${username}:${readCredential(passwordFile, 'password file')}`,
+      }),
+  };
+}
+
+function membersOf(
+  { file }: Pick<Config, 'file'>,
+  { members, endpoints }: Omit<EtcdConfig, 'prefix'>,
+): readonly MemberConfig[] {
+  if (members !== undefined && members.length > 0) return members;
+  throw new DrError('E_CONFIG', {
+    message: `${file} lists the client addresses of etcd, but not its members. Nothing was done.`,
+    hint: `Add \`metaStore.members\`, with the name, clientUrl (${endpoints.join(', ')}), peerUrl and dataDir of each member. See \`etcdctl member list\`.`,
+    context: { file },
+  });
+}

@@ -1,0 +1,122 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { attempt, DrError, isPortError, PortError, reasonOf } from '../../../core/errors.ts';
+import { logsText } from '../../../core/logNames.ts';
+import { ZooKeeperRegisters } from '../../../log/metastore/zookeeper/registers.ts';
+import { dropUnconfirmedWrites } from '../../../log/metastore/zookeeper/unconfirmed.ts';
+import {
+  ZooKeeperMetaStore,
+  type ZooKeeperMetaStoreOptions,
+} from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
+import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
+import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
+import { ROOT as STORE_ROOT } from '../../../log/zookeeper/store/znodes.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { exists } from '../../../system/durableFile.ts';
+import type { SurvivorContents } from '../admin.ts';
+import { chainsIn } from '../etcd/options.ts';
+import { createVersionDir, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import type { PrivateServer } from './privateServer.ts';
+
+const LISTINGS_AT_ONCE = 64;
+
+/** Copies the snapshots and transaction logs of a data directory, unless the copy already exists. */
+export async function copyDataDirectory(source: string, copy: string): Promise<void> {
+  if (await exists(join(copy, VERSION_DIR))) return;
+  const files = await listStateFiles(source);
+  if (files.some(({ kind }) => kind === 'snapshot')) return await createVersionDir(copy, files);
+  const listing = await readdir(source).catch((error: unknown) => reasonOf(error));
+  throw new DrError('E_USAGE', {
+    message: `${source} ${typeof listing === 'string' ? `cannot be read: ${listing}` : 'holds no ZooKeeper snapshot.'} Nothing was changed.`,
+    hint: "Pass a member's `dataDir`, which contains `version-2`. If the member has a separate `dataLogDir`, copy the files of both into one directory.",
+  });
+}
+
+/** Returns the driver's options for the same path on a private server. */
+export function optionsForCopy(
+  options: ZooKeeperMetaStoreOptions,
+  { address }: PrivateServer,
+): ZooKeeperMetaStoreOptions {
+  const { root } = parseZooKeeperUrl(options.url);
+  return { ...options, url: formatZooKeeperUrl({ servers: [address], root, usesTls: false }) };
+}
+
+/** Reverts the writes in a private copy that may never have been committed. Returns a sentence about them, if any. */
+export async function revertUnconfirmed(options: ZooKeeperMetaStoreOptions): Promise<string[]> {
+  const session = new ZooKeeperSession(options);
+  try {
+    const registers = new ZooKeeperRegisters(session, options.clusterId);
+    await registers.checkOwner();
+    const dropped = await dropUnconfirmedWrites(registers, session.maxRequestBytes / 2);
+    if (dropped.length === 0) return [];
+    return [`The last write to ${logsText(dropped)} may not have been committed, so it is ignored.`];
+  } finally {
+    await session.close();
+  }
+}
+
+/** Reads the chains of a server, and counts the znodes of other applications. */
+export async function readContents(
+  options: ZooKeeperMetaStoreOptions,
+  zxid: bigint,
+): Promise<SurvivorContents> {
+  const address = parseZooKeeperUrl(options.url);
+  const store = new ZooKeeperMetaStore(options);
+  const session = new ZooKeeperSession({ ...options, url: formatZooKeeperUrl({ ...address, root: '' }) });
+  try {
+    const { chains, problems } = await chainsIn(store);
+    const otherKeys = await countOtherZnodes(session, address.root);
+    return {
+      engine: 'zookeeper',
+      revision: String(zxid),
+      sound: problems.length === 0,
+      otherKeys,
+      problems,
+      chains,
+    };
+  } finally {
+    await Promise.all([store.close(), session.close()]);
+  }
+}
+
+/** A znode that this user may not list counts as one. */
+async function countOtherZnodes(session: ZooKeeperSession, root: string): Promise<number> {
+  let count = 0;
+  for (let level = ['/']; level.length > 0; ) {
+    const next: string[] = [];
+    await TaskPool.each(level, LISTINGS_AT_ONCE, async (path) => {
+      const names = await attempt(() => session.children(path), 'denied');
+      if (isPortError(names)) return;
+      for (const name of names ?? []) next.push(path === '/' ? `/${name}` : `${path}/${name}`);
+    });
+    level = next.filter((path) => path !== root && path !== '/zookeeper');
+    count += level.filter((path) => !root.startsWith(`${path}/`)).length;
+  }
+  return count;
+}
+
+/**
+ * Checks whether a copy also holds the store of the ZooKeeper loglets. Such a copy must not seed a new ensemble: it may
+ * lack acknowledged entries, seals and fences, and would still answer under the identity of the complete store.
+ */
+export async function holdsLoglets(
+  options: ZooKeeperMetaStoreOptions,
+  logletUrl: string | undefined,
+): Promise<boolean> {
+  if (logletUrl === undefined) return false;
+  const address = { ...parseZooKeeperUrl(options.url), root: parseZooKeeperUrl(logletUrl).root };
+  const session = new ZooKeeperSession({ ...options, url: formatZooKeeperUrl(address) });
+  try {
+    return (await attempt(() => session.stat(STORE_ROOT), 'denied')) !== undefined;
+  } finally {
+    await session.close();
+  }
+}
+
+export function unreadableMember(name: string): PortError {
+  return new PortError('unavailable', {
+    subject: `ZooKeeper member ${name}`,
+    message:
+      'it serves no reads without a quorum. To use its data, copy its data directory to this machine and pass the copy with --data-dir',
+  });
+}

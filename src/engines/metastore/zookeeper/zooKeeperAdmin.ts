@@ -1,0 +1,331 @@
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { MemberConfig } from '../../../config/members.ts';
+import type { ZooKeeperMetaStoreConfig } from '../../../config/schema.ts';
+import { listZooKeeperMembers, type ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { attempt, DrError, isPortError, PortError } from '../../../core/errors.ts';
+import { isMajority } from '../../../core/placement/tolerance.ts';
+import type { MetaStore } from '../../../log/metaStore.ts';
+import {
+  ZooKeeperMetaStore,
+  type ZooKeeperMetaStoreOptions,
+} from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
+import { parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
+import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
+import { exists } from '../../../system/durableFile.ts';
+import { replaceFile } from '../../../system/files.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type {
+  MemberStatus,
+  MetaStoreAdmin,
+  NewCluster,
+  StartedMember,
+  SurvivorContents,
+  SurvivorSource,
+} from '../admin.ts';
+import { sweep } from '../etcd/isolated.ts';
+import { chooseEpoch, createSeed, listStateFiles } from './dataDirectory.ts';
+import { LocalControl, type MemberControl, OperatorControl, type Run } from './memberControl.ts';
+import { type PrivateServer, withPrivateServer } from './privateServer.ts';
+import {
+  copyDataDirectory,
+  holdsLoglets,
+  optionsForCopy,
+  readContents,
+  revertUnconfirmed,
+  unreadableMember,
+} from './survivors.ts';
+
+export interface ZooKeeperAdminOptions {
+  readonly config: ZooKeeperMetaStoreConfig;
+  readonly driver: ZooKeeperMetaStoreOptions;
+  /** The URL of the ensemble for ZooKeeper loglets, which may be the same ensemble. */
+  readonly logletUrl?: string | undefined;
+  /** The directory for the copies and seeds of all runs. */
+  readonly workDir: string;
+  readonly clock: Clock;
+  readonly reporter: Reporter;
+}
+
+/** This znode holds the token of the recovery that created the ensemble. It serves as a cluster id. */
+const TOKEN_PATH = '/ensemble';
+const ELECTION = { forMs: 10_000, everyMs: 200 };
+/** This marker file shows that the run's ensemble has served. From then on, the members' data is newer than the seed. */
+const OPENED = 'opened';
+/** A private server that has just started may need longer than a production ensemble. */
+const COPY_TIMEOUT_MS = 30_000;
+const HOLDS_LOGLETS =
+  'It also holds ZooKeeper loglets, and may lack their latest entries and seals. Its chains are used as evidence, but it is not restored.';
+
+/**
+ * Replaces a ZooKeeper ensemble that has lost its quorum. The registers are rebuilt in a private standalone server, on
+ * a copy of a survivor's data. Its state becomes a seed (see `createSeed`) with which each member is restarted. The
+ * members keep their addresses and configuration files.
+ */
+export class ZooKeeperAdmin implements MetaStoreAdmin {
+  readonly kind = 'zookeeper';
+  readonly members: readonly MemberConfig[];
+  readonly #options: ZooKeeperAdminOptions;
+  readonly #configs: readonly ZooKeeperMemberConfig[];
+  readonly #control: MemberControl;
+  readonly #closing = new AbortController();
+  #swept: Promise<void> | undefined;
+
+  constructor(options: ZooKeeperAdminOptions) {
+    const { config, clock, reporter } = options;
+    const { localRunDir, maxBufferBytes } = config;
+    const scheme = parseZooKeeperUrl(config.url).usesTls ? 'zks' : 'zk';
+    this.#options = options;
+    this.#configs = listZooKeeperMembers(config);
+    this.#control =
+      localRunDir === undefined
+        ? new OperatorControl(reporter)
+        : new LocalControl({ localRunDir, maxBufferBytes, clock });
+    // The membership never changes, so the peer ports are not needed. The client address identifies a member.
+    this.members = this.#configs.map(({ name, address, dataDir, location }) => ({
+      name,
+      clientUrl: `${scheme}://${address}`,
+      peerUrl: address,
+      ...omitUndefined({ dataDir, location }),
+    }));
+  }
+
+  get controlledBy(): 'tool' | 'operator' {
+    return this.#control.whose;
+  }
+
+  /** If a majority runs but does not serve, it is probably electing a leader, so this waits for the election. */
+  async observe(): Promise<readonly MemberStatus[]> {
+    const observeAll = () => Promise.all(this.members.map((member) => this.#observe(member)));
+    return await pollUntil(this.#options.clock, ELECTION, observeAll, (members) => {
+      const running = members.filter(({ state }) => state !== 'silent');
+      return !isMajority(running.length, members.length) || running.every(({ state }) => state === 'serves');
+    });
+  }
+
+  async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
+    const dirs = this.#control.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
+    const runIds = (await readdir(this.#options.workDir).catch(() => [])).filter(
+      (name) => !name.startsWith('look-'),
+    );
+    for (const run of runIds
+      .sort()
+      .reverse()
+      .map((runId) => this.#run(runId))) {
+      if (await exists(join(run.dir, OPENED))) break;
+      if (!(await exists(run.seed))) continue;
+      dirs.push(run.seed);
+      break;
+    }
+    const found: SurvivorSource[] = [];
+    for (const name of dirs)
+      if ((await listStateFiles(name)).some(({ kind }) => kind === 'snapshot'))
+        found.push({ origin: 'data directory', name });
+    return found;
+  }
+
+  async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorContents> {
+    if (source.origin === 'snapshot')
+      throw new DrError('E_USAGE', {
+        message: '--snapshot applies only to etcd. Nothing was changed.',
+        hint: "Pass a copy of a ZooKeeper member's data directory with --data-dir.",
+      });
+    const member =
+      source.origin === 'member' ? this.members.find(({ name }) => name === source.name) : undefined;
+    // Such a member belongs to a second ensemble that serves at the configured addresses.
+    const status = member && (await this.#observe(member));
+    if (status?.state === 'serves')
+      return await readContents(this.#optionsFor([status]), BigInt(status.revision ?? 0));
+    if (member !== undefined && this.#control.whose === 'operator') throw unreadableMember(member.name);
+    // A member without a quorum writes nothing, so its directory can be copied while it runs.
+    let original = member?.dataDir ?? source.name;
+    if (keep !== undefined) {
+      await copyDataDirectory(original, this.#copyDir(keep.runId, source));
+      original = this.#copyDir(keep.runId, source);
+    }
+    const scratch = join(this.#options.workDir, `look-${process.pid}`);
+    await this.#sweepOnce();
+    await rm(scratch, { recursive: true, force: true });
+    try {
+      await copyDataDirectory(original, scratch);
+      return await this.#withServer(scratch, async (options, { zxid }) => {
+        const reverted = await revertUnconfirmed(options);
+        const contents = await readContents(options, zxid);
+        const problems = [...reverted, ...contents.problems];
+        if (!(await holdsLoglets(options, this.#options.logletUrl))) return { ...contents, problems };
+        return { ...contents, sound: false, problems: [...problems, HOLDS_LOGLETS] };
+      });
+    } finally {
+      await rm(scratch, { recursive: true, force: true });
+    }
+  }
+
+  async isolated<T>(
+    { runId, token, from }: NewCluster,
+    use: (registers: MetaStore) => Promise<T>,
+  ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }> {
+    await this.#sweepOnce();
+    const { dir, seed } = this.#run(runId);
+    const dataDir = join(dir, 'isolated');
+    if (from !== undefined) await copyDataDirectory(this.#copyDir(runId, from), dataDir);
+    const { value, zxid } = await this.#withServer(dataDir, async (options) => {
+      const [session, store] = [new ZooKeeperSession(options), new ZooKeeperMetaStore(options)];
+      try {
+        await session.ensurePath(TOKEN_PATH);
+        // A resumed run must not revert its own writes, which a standalone server commits when it logs them.
+        if ((await session.get(TOKEN_PATH))?.data.toString() !== token) await revertUnconfirmed(options);
+        await session.set(TOKEN_PATH, Buffer.from(token));
+        const value = await use(store);
+        await session.set(TOKEN_PATH, Buffer.from(token));
+        return { value, zxid: (await session.stat(TOKEN_PATH))?.mzxid ?? 0n };
+      } finally {
+        await Promise.all([session.close(), store.close()]);
+      }
+    });
+    // A server writes a complete snapshot each time that it starts.
+    await this.#withServer(dataDir, async () => undefined);
+    const snapshot = (await listStateFiles(dataDir)).findLast(({ kind }) => kind === 'snapshot');
+    if (snapshot === undefined || snapshot.zxid < zxid)
+      throw new PortError('unavailable', {
+        subject: 'ZooKeeper on a copy',
+        message: `it wrote no snapshot of the rebuilt registers in ${dataDir}. The members were not changed`,
+        isTransient: false,
+      });
+    await createSeed(seed, snapshot, chooseEpoch(this.#options.clock.now(), snapshot.zxid));
+    return { value, clusterId: token, savedAs: seed };
+  }
+
+  async open({
+    first,
+    runId,
+    clusterId,
+  }: NewCluster & { readonly clusterId: string }): Promise<StartedMember> {
+    return await this.add(first, { runId, clusterId, through: [] });
+  }
+
+  /** No member serves until a majority has been replaced, so this waits only from then on. */
+  async add(
+    member: MemberConfig,
+    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
+  ): Promise<StartedMember> {
+    const run = this.#run(to.runId);
+    const replaced = [...to.through, member];
+    const findWaiting = async () =>
+      (await Promise.all(replaced.map((one) => this.#observe(one)))).filter(
+        ({ clusterId }) => clusterId !== to.clusterId,
+      );
+    let movedTo: string | undefined;
+    // The earlier members are included in case the run was interrupted before they started.
+    for (const { name } of await findWaiting()) {
+      const moved = await this.#control.replace(this.#configOf(name), run);
+      if (name === member.name) movedTo = moved;
+    }
+    if (isMajority(replaced.length, this.members.length)) {
+      const schedule = { forMs: this.#control.patienceMs, everyMs: 200, signal: this.#closing.signal };
+      const [late] = await pollUntil(
+        this.#options.clock,
+        schedule,
+        findWaiting,
+        ({ length }) => length === 0,
+      );
+      if (late !== undefined)
+        throw new PortError('unavailable', {
+          subject: `ZooKeeper ${late.name}`,
+          message: `it does not serve the new data at ${late.clientUrl} (${late.detail ?? 'it serves other data'})`,
+        });
+      await replaceFile(join(run.dir, OPENED), '');
+      await rm(join(run.dir, 'isolated'), { recursive: true, force: true });
+    }
+    return { name: member.name, ...omitUndefined({ movedTo }) };
+  }
+
+  registers(members: readonly MemberConfig[]): MetaStore {
+    return new ZooKeeperMetaStore(this.#optionsFor(members));
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+  }
+
+  async #observe(member: MemberConfig): Promise<MemberStatus> {
+    const session = new ZooKeeperSession(this.#optionsFor([member]));
+    try {
+      const [status] = await Promise.all(session.address.servers.map((server) => session.readStatus(server)));
+      if (status === undefined || status.state === 'unreachable') {
+        const ended = await this.#control.hasEnded(this.#configOf(member.name));
+        return {
+          ...member,
+          state: 'silent',
+          peers: [],
+          detail: status?.reason ?? '',
+          ...(ended && { ended }),
+        };
+      }
+      const peers = this.members.map(({ peerUrl }) => peerUrl);
+      const alone = { ...member, peers, state: 'alone', detail: 'it has no quorum' } as const;
+      if (status.state === 'noQuorum') return alone;
+      // Wrong credentials must fail the command, instead of leading to a recovery that is not needed.
+      const token = await attempt(() => session.get(TOKEN_PATH), 'unavailable');
+      if (isPortError(token)) return alone;
+      const clusterId = token?.data.toString() ?? 'original';
+      if (status.state === 'undisclosed') return { ...member, peers, state: 'serves', clusterId };
+      const isDetached = status.mode === 'standalone' && this.members.length > 1;
+      return {
+        ...member,
+        peers,
+        state: 'serves',
+        clusterId: isDetached ? `standalone-${member.peerUrl}` : clusterId,
+        revision: String(status.zxid),
+      };
+    } finally {
+      await session.close();
+    }
+  }
+
+  #optionsFor(members: readonly MemberConfig[]): ZooKeeperMetaStoreOptions {
+    const { driver } = this.#options;
+    const { root, usesTls } = parseZooKeeperUrl(driver.url);
+    return {
+      ...driver,
+      url: `${usesTls ? 'zks' : 'zk'}://${members.map(({ peerUrl }) => peerUrl).join(',')}${root}`,
+    };
+  }
+
+  #configOf(name: string): ZooKeeperMemberConfig {
+    const config = this.#configs.find((member) => member.name === name);
+    if (config !== undefined) return config;
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `The plan names the ZooKeeper member ${name}, which is no longer in the configuration. That member was not changed.`,
+    });
+  }
+
+  #withServer<T>(
+    dataDir: string,
+    use: (options: ZooKeeperMetaStoreOptions, server: PrivateServer) => Promise<T>,
+  ): Promise<T> {
+    const { clock, driver } = this.#options;
+    const options = { clock, maxBufferBytes: driver.maxBufferBytes, signal: this.#closing.signal };
+    const patient = { ...driver, timeoutMs: Math.max(driver.timeoutMs, COPY_TIMEOUT_MS) };
+    return withPrivateServer(options, dataDir, (server) => use(optionsForCopy(patient, server), server));
+  }
+
+  #run(runId: string): Run {
+    const dir = join(this.#options.workDir, runId);
+    return { runId, dir, seed: join(dir, 'recovered') };
+  }
+
+  #copyDir(runId: string, { origin, name }: SurvivorSource): string {
+    return join(
+      this.#run(runId).dir,
+      'copies',
+      `${origin}-${name}`.replace(/[^A-Za-z0-9.-]+/g, '_').slice(-200),
+    );
+  }
+
+  #sweepOnce(): Promise<void> {
+    this.#swept ??= sweep(this.#options, this.#options.workDir);
+    return this.#swept;
+  }
+}

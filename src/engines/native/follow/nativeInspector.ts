@@ -1,0 +1,199 @@
+import type { Chain } from '../../../core/chain.ts';
+import { compareMoments } from '../../../core/generation.ts';
+import type { ClusterId } from '../../../core/ids.ts';
+import {
+  type BrokenManifest,
+  DataCheck,
+  listPromised,
+  type Promised,
+} from '../../../repository/checks/dataCheck.ts';
+import type { KnownDamage, ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import { rewriteSnapshot } from '../../../repository/checks/rewriteSnapshot.ts';
+import { loadConfig } from '../../../repository/identity.ts';
+import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import {
+  configPrefix,
+  decodeSigned,
+  documentKey,
+  partKeys,
+  REPOSITORY_KEY,
+  repositoryIdentitySchema,
+  type SnapshotDocument,
+} from '../../../repository/native/snapshots/format.ts';
+import { describeRef, refsByLog } from '../../../repository/native/snapshots/read.ts';
+import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
+import { readObject } from '../../../repository/repository.ts';
+import { RestorePoints } from '../../../repository/restorePoints.ts';
+import { ConfigWatch } from '../../follow/checks/configWatch.ts';
+import type { Inspection, Inspector } from '../../follow/checks/inspection.ts';
+import { PointList } from '../../follow/checks/pointList.ts';
+import type { PointKeeper } from '../../follow/points.ts';
+import { backupData } from '../backupData.ts';
+import type { Cluster } from '../cluster.ts';
+import { ownRepository, toRequirement } from '../ownRepository.ts';
+import { replaceManifests, replaceObjects } from '../repairData.ts';
+
+interface NativeInspectorDeps {
+  readonly cluster: Cluster;
+  readonly snapshots: Snapshots;
+  readonly damage: KnownDamage;
+  readonly writtenBy: string;
+  /** The text of the configuration that the follower has saved. */
+  readonly config: string;
+  /** The newest snapshot of each log that the follower has written or read. */
+  readonly listHeld: () => readonly SnapshotDocument[];
+  /** Absent if the follower creates no restore points. */
+  readonly keeper: Pick<PointKeeper, 'newest' | 'request'> | undefined;
+}
+
+/** Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster. */
+export class NativeInspector implements Inspector {
+  readonly #points: PointList<Promised>;
+  readonly #deps: NativeInspectorDeps;
+  readonly #data: DataCheck;
+  /** Restore points share most of their manifests, so they also share these values in memory. */
+  readonly #promised = new Map<string, Promised>();
+  readonly #config: ConfigWatch;
+
+  constructor(deps: NativeInspectorDeps) {
+    this.#deps = deps;
+    this.#config = new ConfigWatch({
+      prefix: configPrefix(deps.cluster.clusterId),
+      load: () => loadConfig({ repository: deps.damage.intact, clusterId: deps.cluster.clusterId }),
+      save: () => deps.snapshots.saveConfig(deps.config),
+    });
+    this.#data = new DataCheck(deps.damage.intact, deps.cluster.clusterId);
+    this.#points = new PointList(new RestorePoints(deps.damage.intact), (point) =>
+      point.engine === 'native'
+        ? listPromised(point).map((one) => this.#promised.get(nameOf(one)) ?? one)
+        : [],
+    );
+  }
+
+  cluster(): ClusterId {
+    return this.#deps.cluster.clusterId;
+  }
+
+  async inspect(): Promise<Inspection> {
+    const held = this.#deps.listHeld();
+    const chains = held.map(({ chain }) => chain);
+    const snapshots = await this.#checkSnapshots(held);
+    const [identity, config] = [await this.#checkIdentity(), await this.#config.check()];
+    const points = await this.#points.list(this.cluster(), this.#deps.keeper?.newest);
+    await this.#data.list();
+    const whole = chains.flatMap((chain) => this.#data.listWholeSegments(chain));
+    this.#promised.clear();
+    for (const one of [...points.older.needs, ...whole, ...points.newest.needs])
+      this.#promised.set(nameOf(one), one);
+    const broken = await this.#data.findBroken([...this.#promised.values()]);
+    const ofNewest = new Set(points.newest.needs.map(nameOf));
+    // Without restore points, the entries that `backup --data` has stored are the newest backup.
+    if (points.keys.length === 0) for (const one of whole) ofNewest.add(nameOf(one));
+    const newest = broken.filter((one) => ofNewest.has(nameOf(one)));
+    return {
+      newest: [
+        ...identity,
+        ...config,
+        ...snapshots.problems,
+        ...points.newest.problems,
+        ...listProblems(newest),
+      ],
+      older: [...points.older.problems, ...listProblems(broken)],
+      keys: [...snapshots.keys, ...points.keys, ...this.#data.keys],
+      repair: async () => {
+        await this.#repairSnapshots(snapshots.broken);
+        await this.#repairEntries(chains, broken);
+        if (points.newest.problems.length > 0 || (await this.#isBroken(newest))) this.#deps.keeper?.request();
+        if (config.length > 0) await this.#config.repair();
+        if (identity.length > 0) await this.#replaceIdentity(chains);
+      },
+    };
+  }
+
+  async #checkSnapshots(held: readonly SnapshotDocument[]) {
+    const repository = this.#deps.damage.intact;
+    const clusterId = this.cluster();
+    const byLog = new Map(held.map((snapshot) => [snapshot.logId, snapshot]));
+    const listedKeys = new Set<string>();
+    for await (const [logId, refs] of refsByLog({ repository, clusterId })) {
+      const snapshot = byLog.get(logId);
+      if (snapshot === undefined) continue;
+      const own = refs.filter((ref) => ref.version === 0 || compareMoments(ref, snapshot) === 0);
+      for (const ref of own) listedKeys.add(documentKey(clusterId, ref));
+      // A prune may delete a snapshot once there is a later one. The follower is about to read that one.
+      const isSuperseded = refs.some((ref) => compareMoments(ref, snapshot) > 0);
+      if (isSuperseded && !listedKeys.has(documentKey(clusterId, snapshot))) byLog.delete(logId);
+    }
+    if (held.some(({ parts = [] }) => parts.length > 0))
+      for await (const key of repository.list(`clusters/${clusterId}/chain-parts/`)) listedKeys.add(key);
+    const checked = [...byLog.values()].map((snapshot) => {
+      const keys = [
+        documentKey(clusterId, snapshot),
+        documentKey(clusterId, { ...snapshot, version: 0 }),
+        ...(snapshot.parts ?? []).flatMap((part) => partKeys(clusterId, snapshot, part)),
+      ];
+      const problem = `It belongs to the snapshot of ${describeRef(snapshot)}.`;
+      const missing = keys.filter((key) => !listedKeys.has(key));
+      return { snapshot, keys, problems: missing.map((key) => toMissing(key, problem)) };
+    });
+    return {
+      keys: checked.flatMap(({ keys }) => keys),
+      problems: checked.flatMap(({ problems }) => problems),
+      broken: checked.filter(({ problems }) => problems.length > 0).map(({ snapshot }) => snapshot),
+    };
+  }
+
+  async #checkIdentity(): Promise<ObjectProblem[]> {
+    const found = await readObject(this.#deps.damage.intact, REPOSITORY_KEY, (bytes) =>
+      decodeSigned(repositoryIdentitySchema, bytes),
+    );
+    if (found === undefined) return [toMissing(REPOSITORY_KEY, 'It identifies the repository.')];
+    return found.ok ? [] : [{ key: REPOSITORY_KEY, state: 'damaged', problem: found.problem }];
+  }
+
+  async #repairSnapshots(broken: readonly SnapshotDocument[]): Promise<void> {
+    const { cluster, damage, writtenBy } = this.#deps;
+    const writer = {
+      repository: damage.intact,
+      clusterId: cluster.clusterId,
+      clock: cluster.clock,
+      writtenBy,
+    };
+    for (const snapshot of broken) await rewriteSnapshot(writer, snapshot);
+  }
+
+  async #repairEntries(chains: readonly Chain[], broken: readonly BrokenManifest[]): Promise<void> {
+    const { cluster, damage } = this.#deps;
+    const archive = new LogArchive({ repository: damage.intact, clusterId: cluster.clusterId });
+    const left = await replaceObjects({ cluster, archive }, chains, broken);
+    const withoutManifest = left.filter(({ missing }) => missing === undefined);
+    await backupData({ cluster, archive }, [...new Set(withoutManifest.map(({ logId }) => logId))]);
+    await replaceManifests(archive, chains, withoutManifest);
+  }
+
+  async #isBroken(promised: readonly Promised[]): Promise<boolean> {
+    if (promised.length === 0) return false;
+    await this.#data.list();
+    return (await this.#data.findBroken(promised)).length > 0;
+  }
+
+  /**
+   * The old identity is never written again. A repository that lost it may have lost snapshots and fences too, so a
+   * recovery must not take it for the complete repository that a log requires.
+   */
+  async #replaceIdentity(chains: readonly Chain[]): Promise<void> {
+    await ownRepository(this.#deps.snapshots, chains.flatMap(toRequirement));
+  }
+}
+
+function nameOf({ manifest, from, to }: Promised): string {
+  return `${manifest} ${from} ${to}`;
+}
+
+function listProblems(broken: readonly BrokenManifest[]): ObjectProblem[] {
+  return broken.flatMap(({ problems }) => problems);
+}
+
+function toMissing(key: string, problem: string): ObjectProblem {
+  return { key, state: 'missing', problem };
+}

@@ -1,0 +1,327 @@
+import { largest } from '../../../core/compare.ts';
+import {
+  findExtent,
+  type History,
+  type HistoryStart,
+  type LogExtent,
+  type LogGap,
+} from '../../../core/restate/history.ts';
+import { lastReplicated } from '../../../core/restate/values.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
+import { findEndByRecords } from '../../../repository/restate/records/moments.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { encodeRun, type Run } from '../../../repository/restate/records/runs.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import type { ExpectedOwner } from '../backup/registerSets.ts';
+import { LargeRecordLane } from '../client/fabric/largeRecordLane.ts';
+import type { RestateCluster } from '../cluster.ts';
+import { ArchiveClock } from './archiveClock.ts';
+import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
+import { Compactor } from './compactor.ts';
+import { emptyExtent, type LogStep, LogTailer } from './logTailer.ts';
+
+export interface ArchiverDeps {
+  readonly cluster: Pick<
+    RestateCluster,
+    'observe' | 'observeNode' | 'identify' | 'readTime' | 'records' | 'copies'
+  >;
+  readonly repository: Repository;
+  readonly expected: ExpectedOwner;
+  readonly clock: Clock;
+  readonly random: Pick<Random, 'ulid'>;
+  readonly reporter: Pick<Reporter, 'warn'>;
+}
+
+/** What one round achieved. */
+export interface Round {
+  readonly history: History;
+  /** Whether this round began the history. */
+  readonly isNewHistory: boolean;
+  readonly records: number;
+  readonly storedBytes: number;
+  /** Set if this round found the history complete up to this time, and stored that. */
+  readonly completeUntil?: number;
+  /** Whether the next round should follow at once. */
+  readonly hasMore: boolean;
+  /** Why some logs cannot be read to their tails, as whole sentences. */
+  readonly obstacles: readonly string[];
+}
+
+/** The history that is being extended. */
+interface Session {
+  readonly archive: RecordArchive;
+  readonly writer: HistoryWriter;
+  readonly compactor: Compactor;
+  readonly tailers: Map<number, LogTailer>;
+  /** Tails that were observed at one time and have not all been reached yet. */
+  target?: Target | undefined;
+  appendedAt: number;
+  /** The revision of the view in which the writer was last compared with the repository. */
+  revision: number;
+}
+
+interface Target {
+  readonly at: number;
+  readonly tails: ReadonlyMap<number, bigint>;
+}
+
+type Read = Omit<Extract<LogStep, { kind: 'read' }>, 'records'> & { readonly run?: Run };
+type Outcome = { readonly before: LogExtent } & (Read | Exclude<LogStep, { kind: 'read' }>);
+
+/** The logs share this many bytes of records in each round. */
+const ROUND_BYTES = 4 * 1024 * 1024;
+const MIN_LOG_BYTES = 64 * 1024;
+const LOGS_AT_A_TIME = 32;
+/** While the logs are idle, an empty batch is written this often, to show that the archive is still complete. */
+const HEARTBEAT_MS = 5_000;
+/** Two archivers may disagree about the nodes' time by less than this. */
+const SET_BACK_MS = 30_000;
+
+/**
+ * Copies the committed records of all logs into the repository, one round at a time. It continues the newest history if
+ * the cluster does, and begins a new one otherwise. Several archivers may run at once.
+ */
+export class Archiver {
+  /** The time of the nodes, once a round has read it. */
+  readonly clock: ArchiveClock;
+  readonly #deps: ArchiverDeps;
+  readonly #isFollower: boolean;
+  readonly #watch: ClusterWatch;
+  #session: Session | undefined;
+
+  constructor(deps: ArchiverDeps, { isFollower }: { readonly isFollower: boolean }) {
+    this.clock = new ArchiveClock(deps);
+    this.#deps = deps;
+    this.#isFollower = isFollower;
+    this.#watch = new ClusterWatch(deps);
+  }
+
+  /** The archive that the last round wrote to. */
+  get archive(): RecordArchive | undefined {
+    return this.#session?.archive;
+  }
+
+  /** See `ClusterWatch.cachedVersions`. */
+  get cachedVersions(): string | undefined {
+    return this.#watch.cachedVersions;
+  }
+
+  /** Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again. */
+  async runRound(): Promise<Round> {
+    const began = this.clock.monotonic();
+    const view = await this.#watch.poll();
+    await this.clock.refresh([...view.reachable.values()]);
+    const at = this.clock.timeAt(began);
+    if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
+    const session = this.#session;
+    // A rollback may have lost records that only another archiver has stored. This one must then not store other records
+    // under the same LSNs, so it continues from the furthest end, and compares that with the cluster.
+    if (session.revision !== view.revision && (await session.writer.isOvertaken()))
+      return await this.#attach(view);
+    session.revision = view.revision;
+    await session.compactor.makeRoom();
+    const outcomes = await this.#readLogs(session, view);
+    const reads = outcomes.filter((outcome) => outcome.kind === 'read');
+    if (reads.length < outcomes.length) return await this.#breakHistory(session, view, outcomes);
+    const runs = reads.flatMap(({ run }) => run ?? []);
+    const completeUntil = advanceTarget(session, at, reads);
+    const isIdle = this.#isFollower && Math.abs(at - session.appendedAt) < HEARTBEAT_MS;
+    let storedBytes = 0;
+    if (runs.length > 0 || (completeUntil !== undefined && !isIdle)) {
+      const { history } = session.writer;
+      storedBytes = await session.writer.append(runs, {
+        ...(completeUntil === undefined ? keepEnd(history) : { completeUntil, ...chooseEpoch(history, at) }),
+        // This must ascend even if an earlier follower's clock was ahead, or the history would not count as followed.
+        ...(this.#isFollower && { followedAt: Math.max(at, (history.followedAt ?? 0) + 1) }),
+        logs: reads.map(({ extent }) => extent),
+      });
+      session.appendedAt = completeUntil === undefined ? 0 : at;
+    }
+    return {
+      history: session.writer.history,
+      isNewHistory: false,
+      records: runs.reduce((sum, { from, to }) => sum + Number(to - from), 0),
+      storedBytes,
+      ...(storedBytes > 0 && completeUntil !== undefined && { completeUntil }),
+      hasMore: reads.some(({ hasMore }) => hasMore),
+      obstacles: reads.flatMap(({ extent, obstacle }) =>
+        obstacle ? [`Log ${extent.logId}: ${obstacle}.`] : [],
+      ),
+    };
+  }
+
+  /** Makes the next round record its time even if the logs are idle. */
+  requestHeartbeat(): void {
+    if (this.#session !== undefined) this.#session.appendedAt = 0;
+  }
+
+  /** See `Compactor.request`. */
+  requestCompaction(): void {
+    this.#session?.compactor.request();
+  }
+
+  async close(): Promise<void> {
+    const session = this.#session;
+    this.#session = undefined;
+    await session?.compactor.finish();
+  }
+
+  async #readLogs({ writer, tailers }: Session, view: ClusterView): Promise<Outcome[]> {
+    const logIds = [...new Set([...view.logs.keys(), ...writer.history.logs.map(({ logId }) => logId)])];
+    const maxBytes = Math.max(MIN_LOG_BYTES, Math.floor(ROUND_BYTES / logIds.length));
+    const lane = new LargeRecordLane();
+    return await TaskPool.each(logIds, LOGS_AT_A_TIME, async (logId): Promise<Outcome> => {
+      const tailer = tailers.get(logId) ?? new LogTailer(this.#deps, logId);
+      tailers.set(logId, tailer);
+      const before = findExtent(writer.history, logId) ?? emptyExtent(logId, [], 1n);
+      const step = await tailer.readOn(view, before, maxBytes, lane);
+      if (step.kind !== 'read') return { ...step, before };
+      const { records, ...read } = step;
+      return { ...read, before, ...(records.length > 0 && { run: encodeRun(logId, records) }) };
+    });
+  }
+
+  /** Resumes the newest history. The next round checks whether the cluster's logs still continue that history. */
+  async #attach(view: ClusterView): Promise<Round> {
+    await this.close();
+    const archive = new RecordArchive(this.#deps.repository, view.nodes.fingerprint);
+    const newest = (await archive.listNumbers()).at(-1) ?? 0;
+    const writer = newest === 0 ? undefined : await archive.resume(newest, this.#deps.random.ulid());
+    if (writer !== undefined) return this.#use(archive, writer, view, false);
+    const logs = await this.#findOldest(view);
+    return await this.#begin(archive, view, { number: newest + 1, reason: 'first', gaps: [], logs });
+  }
+
+  async #breakHistory(
+    { archive, writer }: Session,
+    view: ClusterView,
+    outcomes: readonly Outcome[],
+  ): Promise<Round> {
+    const { number, start, completeUntil } = writer.history;
+    // Another archiver may have got further in this history, or may have begun the next one already.
+    const numbers = await archive.listNumbers();
+    const stored = await archive.resume(number, this.#deps.random.ulid());
+    const isOvertaken = outcomes.some(
+      ({ kind, before }) =>
+        kind === 'gap' &&
+        (findExtent(stored?.history ?? writer.history, before.logId)?.next ?? 0n) > before.next,
+    );
+    if (isOvertaken || numbers.some((other) => other > number)) return await this.#attach(view);
+    const hasDiverged = outcomes.some(({ kind }) => kind === 'diverged');
+    const gaps = outcomes.flatMap((outcome): LogGap[] =>
+      outcome.kind === 'gap'
+        ? [{ logId: outcome.before.logId, from: outcome.before.next, to: outcome.resumesAt }]
+        : [],
+    );
+    const logs = hasDiverged
+      ? await this.#findOldest(view)
+      : outcomes.map((outcome) => skipGap(view, outcome, completeUntil === undefined));
+    const rolledBack = await this.#findRolledBack(view, outcomes);
+    const found: Omit<HistoryStart, 'at'> = hasDiverged
+      ? { reason: 'diverged', gaps: [], ...(rolledBack.length > 0 && { rolledBack }) }
+      : { reason: 'gap', gaps };
+    // If the old history was never complete, nothing could be restored from it, so the new history inherits the reason
+    // why it began.
+    const why = completeUntil === undefined && !hasDiverged ? start : found;
+    return await this.#begin(archive, view, { ...why, number: number + 1, logs });
+  }
+
+  /** A recovery that only moves records to other segments also ends a history, but it loses nothing. */
+  async #findRolledBack(view: ClusterView, outcomes: readonly Outcome[]): Promise<number[]> {
+    const diverged = outcomes.flatMap(({ kind, before }) => (kind === 'diverged' ? [before] : []));
+    const found = await TaskPool.each(diverged, LOGS_AT_A_TIME, async ({ logId, next, last }) => {
+      const record = await new LogTailer(this.#deps, logId).readOne(view, next - 1n);
+      return typeof record === 'object' && record.createdAt === last?.createdAt ? [] : [logId];
+    });
+    return found.flat();
+  }
+
+  /** Finds the first record of each log that can still be read. */
+  async #findOldest(view: ClusterView): Promise<LogExtent[]> {
+    return await TaskPool.each([...view.logs], LOGS_AT_A_TIME, async ([logId, segments]) => {
+      const tailer = new LogTailer(this.#deps, logId);
+      let extent = emptyExtent(logId, segments, segments[0]?.base ?? 1n);
+      for (;;) {
+        const step = await tailer.readOn(view, extent, 1);
+        if (step.kind !== 'gap') return extent;
+        extent = emptyExtent(logId, segments, step.resumesAt);
+      }
+    });
+  }
+
+  async #begin(
+    archive: RecordArchive,
+    view: ClusterView,
+    { number, logs, ...why }: Omit<HistoryStart, 'at'> & Pick<History, 'number' | 'logs'>,
+  ): Promise<Round> {
+    const start = { ...why, at: this.clock.now() };
+    const writer = await archive.begin({ number, start, clockEpoch: 1, logs }, this.#deps.random.ulid());
+    if (writer === undefined) return await this.#attach(view);
+    await this.close();
+    return this.#use(archive, writer, view, true);
+  }
+
+  #use(
+    archive: RecordArchive,
+    writer: HistoryWriter,
+    { revision }: ClusterView,
+    isNewHistory: boolean,
+  ): Round {
+    const compactor = new Compactor({ ...this.#deps, clock: this.clock }, writer);
+    this.#session = { archive, writer, compactor, tailers: new Map(), appendedAt: 0, revision };
+    return {
+      history: writer.history,
+      isNewHistory,
+      records: 0,
+      storedBytes: 0,
+      hasMore: true,
+      obstacles: [],
+    };
+  }
+}
+
+/**
+ * Chooses where a log starts in the new history that follows a gap. If the gap is in the backlog, the log skips ahead
+ * to its last segment. An earlier recovery may have left many holes in the backlog, and each hole would otherwise end
+ * another history.
+ */
+function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boolean): LogExtent {
+  if (step.kind !== 'gap') return { ...before, from: before.next };
+  const segments = view.logs.get(before.logId) ?? [];
+  const skipsTo = isBacklog ? (lastReplicated(segments)?.base ?? 0n) : 0n;
+  return emptyExtent(before.logId, segments, largest(step.resumesAt, skipsTo));
+}
+
+/**
+ * The end of a history of the first format is derived from its last round, so an incomplete round must store
+ * it.
+ */
+function keepEnd(history: History): Pick<History, 'recordsUntil'> {
+  const isFirstFormat = history.clockEpoch === undefined && history.completeUntil !== undefined;
+  return isFirstFormat ? { recordsUntil: Math.max(0, findEndByRecords(history)) } : {};
+}
+
+/** Begins a new epoch if the nodes' clocks were set back, so that the history does not claim to reach the future. */
+function chooseEpoch(
+  { clockEpoch, completeUntil = 0 }: History,
+  at: number,
+): Pick<History, 'clockEpoch' | 'formerUntil'> {
+  if (clockEpoch === undefined) return { clockEpoch: 1, formerUntil: completeUntil };
+  return { clockEpoch: clockEpoch + Number(completeUntil > at + SET_BACK_MS) };
+}
+
+/** Returns the newest time whose tails these reads have reached. */
+function advanceTarget(session: Session, at: number, reads: readonly Read[]): number | undefined {
+  const tails = new Map(
+    reads.flatMap(({ extent, tail }) => (tail === undefined ? [] : [[extent.logId, tail]])),
+  );
+  const current = reads.length > 0 && tails.size === reads.length ? { at, tails } : undefined;
+  const reached = [current, session.target].find(
+    (target) => target && reads.every(({ extent }) => extent.next >= (target.tails.get(extent.logId) ?? 0n)),
+  );
+  if (reached !== undefined || session.target === undefined)
+    session.target = reached === current ? undefined : current;
+  return reached?.at;
+}

@@ -1,0 +1,249 @@
+import { sha256 } from '../../../core/canonical.ts';
+import { sumBy } from '../../../core/compare.ts';
+import { DrError, isPortError, PortError } from '../../../core/errors.ts';
+import type { PartitionTable } from '../../../core/restate/values.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { Bases } from '../../../repository/restate/bases/bases.ts';
+import {
+  type Base,
+  type BaseFile,
+  type BaseSnapshot,
+  CHUNK_BYTES,
+  listFiles,
+} from '../../../repository/restate/bases/format.ts';
+import { readSnapshotTime } from '../../../repository/restate/records/moments.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { withProgress } from '../../../system/progress.ts';
+import { retry } from '../../../system/retry.ts';
+import { RollbackGuard, staleSnapshotError } from '../archive/rollbacks.ts';
+import { ClusterClock } from '../client/clusterClock.ts';
+import type { RestateCluster } from '../cluster.ts';
+import { decodeSnapshotFiles, type SnapshotFile } from '../format/partitionSnapshots.ts';
+import { decodeSet } from '../observe/observeLogs.ts';
+import { publishOrigins } from '../restore/unlisted.ts';
+import { readNewest } from './partitionSnapshots.ts';
+import { type ExpectedOwner, takeSet } from './registerSets.ts';
+
+export interface BaseDeps {
+  readonly cluster: RestateCluster;
+  /** The repository that receives the base. */
+  readonly repository: Repository;
+  /** Restate's own snapshot destination. Without it, a restore from the base replays each log from its first record. */
+  readonly partitionSnapshots?: Repository | undefined;
+  readonly expected: ExpectedOwner;
+  readonly clock: Clock;
+  readonly reporter: Pick<Reporter, 'stage'>;
+  readonly writtenBy: string;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const PARTITIONS_AT_A_TIME = 4;
+/** A partition refuses a snapshot while another one is in progress, and while it changes its leader. */
+const RETRYING = { forMs: 30_000, everyMs: 500 };
+const COPY_TRIES = 3;
+
+/**
+ * Takes a snapshot of every partition and copies it into the repository, because Restate prunes its own snapshots. The
+ * logs keep accepting records. A restore from the base also needs the archived records of each log from `from` on.
+ * `confirm` runs before the base is written, and may throw to prevent that.
+ */
+export async function takeBase(
+  deps: BaseDeps & { readonly history?: number },
+  id: string,
+  confirm?: (base: Omit<Base, 'digest'>) => Promise<void>,
+): Promise<Base> {
+  const { cluster, expected, history, writtenBy } = deps;
+  const clock = new ClusterClock(deps);
+  const { owner, set, source, because } = await takeSet(cluster, expected);
+  const partitions = decodeSet('store', 'the store', set).set.table?.partitions ?? [];
+  if (source !== 'store' || partitions.length === 0)
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: `Cannot read the partitions from the metadata store (${because ?? 'it lists none'}). No base was written.`,
+      hint: 'Run `vlog-dr assess`.',
+    });
+  const bases = new Bases(deps.repository, owner.fingerprint);
+  const begunAt = await clock.read();
+  const snapshots = await copySnapshots({ ...deps, clock }, bases, { partitions, begunAt });
+  const readTails = (): Promise<bigint[]> =>
+    Promise.all(
+      partitions.map(async ({ logId }) => (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn),
+    );
+  const settled = await readTails();
+  // The registers must include every deployment that a snapshot refers to, and none that is later than the base.
+  const registers = encodeRegisters(new Map([...set, ...(await takeSet(cluster, expected)).set]));
+  const ends = await readTails();
+  const at = await clock.read();
+  const base: Omit<Base, 'digest'> = {
+    schemaVersion: 1,
+    kind: 'restate-base',
+    id,
+    cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
+    at,
+    begunAt,
+    ...(history !== undefined && { history }),
+    logs: partitions.map(({ logId }, index) => {
+      const snapshot = snapshots[index];
+      return {
+        logId,
+        from: (snapshot?.lsn ?? 0n) + 1n,
+        settled: settled[index] ?? 1n,
+        end: ends[index] ?? 1n,
+        ...(snapshot && { snapshot }),
+      };
+    }),
+    registers,
+    writtenBy,
+  };
+  await confirm?.(base);
+  return await bases.write(base);
+}
+
+interface Copying {
+  readonly source: Repository;
+  readonly bases: Bases;
+  readonly stored: Set<string>;
+  /** The files of the newest base, by identity. RocksDB never changes a file, so these are not downloaded again. */
+  readonly known: ReadonlyMap<string, BaseFile>;
+  readonly advance: (bytes: number) => void;
+  readonly signal: AbortSignal | undefined;
+}
+
+interface SnapshotRequest {
+  readonly partitions: PartitionTable['partitions'];
+  /** The nodes' time before this call. */
+  readonly begunAt: number;
+  /** An existing snapshot is used if it is at most this many records behind its log. */
+  readonly reuseWithin?: bigint;
+}
+
+/** Returns a copy of a snapshot of each partition, or none if Restate has no snapshot destination. */
+export async function copySnapshots(
+  deps: BaseDeps,
+  bases: Bases,
+  { partitions, begunAt, reuseWithin }: SnapshotRequest,
+): Promise<BaseSnapshot[]> {
+  const { partitionSnapshots: source, cluster, clock, signal } = deps;
+  if (source === undefined) return [];
+  const newest = (await bases.list()).at(-1);
+  if (newest === undefined) await publishOrigins(source, bases.repository);
+  const previous = newest && (await bases.read(newest));
+  const files = previous !== undefined && 'base' in previous ? listFiles(previous.base) : [];
+  const known = new Map(files.map((file) => [file.identity, file]));
+  const stored = await bases.storedChunks();
+  const guard = new RollbackGuard(deps);
+  const archive = new RecordArchive(bases.repository, bases.fingerprint);
+  const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id, logId }) => {
+    const existing = reuseWithin === undefined ? undefined : await readNewest(source, id);
+    const tail = existing && (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn;
+    const isRecent = existing !== undefined && (tail ?? 0n) - existing.lsn <= (reuseWithin ?? 0n);
+    for (let takesNew = !isRecent; ; takesNew = true) {
+      if (takesNew) await retry(clock, { ...RETRYING, signal }, () => cluster.snapshotPartition(id));
+      const snapshot = await retry(clock, RETRYING, () => describeNewest(source, id), wasPruned);
+      const isOld = (readSnapshotTime(snapshot) ?? begunAt) < begunAt;
+      const verdict = isOld ? await guard.checkSnapshot(logId, snapshot, archive) : 'valid';
+      if (verdict === 'valid') return snapshot;
+      if (verdict === 'unchecked') return { ...snapshot, isUnchecked: true as const };
+      if (takesNew) throw staleSnapshotError(source.url, id, snapshot.lsn);
+    }
+  });
+  const total = sumBy(snapshots, (snapshot) => sumBy(snapshot.files, ({ bytes }) => bytes));
+  return await withProgress(deps, { title: 'copying the snapshots', total, unit: 'bytes' }, (advance) =>
+    TaskPool.each(snapshots, PARTITIONS_AT_A_TIME, (snapshot) =>
+      copySnapshot({ source, bases, stored, known, advance, signal }, snapshot),
+    ),
+  );
+}
+
+interface SourceSnapshot extends Omit<BaseSnapshot, 'files'> {
+  readonly partitionId: number;
+  readonly path: string;
+  readonly files: readonly SnapshotFile[];
+}
+
+async function describeNewest(source: Repository, partitionId: number): Promise<SourceSnapshot> {
+  const newest = await readNewest(source, partitionId);
+  if (newest === undefined)
+    throw new DrError('E_CONFIG', {
+      message: `Restate took a snapshot of partition ${partitionId}, but ${source.url} has none. No base was written.`,
+      hint: 'Set `partitionSnapshots` to the location that `worker.snapshots.destination` names in Restate’s configuration.',
+    });
+  const key = `${partitionId}/${newest.path}/metadata.json`;
+  const bytes = (await source.get(key)) ?? throwPruned(key);
+  const files = decodeSnapshotFiles(bytes);
+  if (files.ok)
+    return { ...newest, partitionId, metadata: new TextDecoder().decode(bytes), files: files.value };
+  throw new DrError('E_BAD_SNAPSHOT', {
+    message: `${key} in ${source.url} cannot be used. ${files.problem} No base was written.`,
+  });
+}
+
+/** If Restate replaces the snapshot while it is being copied, this continues with the newer one. */
+async function copySnapshot(copying: Copying, first: SourceSnapshot): Promise<BaseSnapshot> {
+  const known = new Map(copying.known);
+  let snapshot = first;
+  for (let tries = 1; ; tries += 1) {
+    const { id, lsn, metadata, isUnchecked, partitionId, path } = snapshot;
+    try {
+      const files: BaseFile[] = [];
+      for (const { sharedKey, ...file } of snapshot.files) {
+        const key = `${partitionId}/${sharedKey ?? `${path}/${file.name}`}`;
+        const copied = await copyFile({ ...copying, known }, key, file);
+        known.set(copied.identity, copied);
+        files.push(copied);
+      }
+      return { id, lsn, metadata, ...(isUnchecked && { isUnchecked }), files };
+    } catch (error) {
+      if (!wasPruned(error) || tries === COPY_TRIES) throw error;
+      snapshot = await describeNewest(copying.source, partitionId);
+    }
+  }
+}
+
+async function copyFile(copying: Copying, key: string, file: SnapshotFile): Promise<BaseFile> {
+  const { bases, stored, advance } = copying;
+  const known = copying.known.get(file.identity);
+  if (known?.chunks.every((digest) => stored.has(digest))) {
+    advance(file.bytes);
+    return known;
+  }
+  const chunks: string[] = [];
+  for await (const bytes of readChunks(copying.source, key, file.bytes)) {
+    copying.signal?.throwIfAborted();
+    const digest = sha256(bytes);
+    if (!stored.has(digest)) await bases.writeChunk(bytes, digest);
+    stored.add(digest);
+    chunks.push(digest);
+    advance(bytes.length);
+  }
+  return { ...file, chunks };
+}
+
+/** A store without ranged reads delivers the whole file at once. */
+async function* readChunks(source: Repository, key: string, size: number): AsyncIterable<Uint8Array> {
+  const isRanged = size > CHUNK_BYTES && source.getRange !== undefined;
+  const whole = isRanged ? undefined : ((await source.get(key)) ?? throwPruned(key));
+  for (let from = 0; from < size; from += CHUNK_BYTES) {
+    const length = Math.min(CHUNK_BYTES, size - from);
+    const bytes =
+      whole?.subarray(from, from + CHUNK_BYTES) ??
+      (await source.getRange?.(key, { from, length })) ??
+      throwPruned(key);
+    if (bytes.length !== length)
+      throw new PortError('corrupt', { subject: `get ${key}`, message: `its size is not ${size} bytes` });
+    yield bytes;
+  }
+}
+
+function throwPruned(key: string): never {
+  throw new PortError('notFound', {
+    subject: `get ${key}`,
+    message: 'Restate deleted the snapshot before it was copied; raise `worker.snapshots.num-retained`',
+  });
+}
+
+function wasPruned(error: unknown): boolean {
+  return isPortError(error, 'notFound');
+}

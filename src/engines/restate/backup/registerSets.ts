@@ -1,0 +1,133 @@
+import { z } from 'zod';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
+import { CHAINS, NODES } from '../../../core/restate/values.ts';
+import { idOf, type SetBackups } from '../../../repository/restate/registerSets.ts';
+import type { RestateCluster } from '../cluster.ts';
+import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { mergeNewest, outdatedStore } from '../observe/observeLogs.ts';
+
+export interface SetBackupDeps {
+  readonly cluster: RestateCluster;
+  readonly backups: SetBackups;
+  readonly expected: ExpectedOwner;
+}
+
+/**
+ * Lists the logs in the register that holds all chains. A register that cannot be decoded lists none, and is backed up
+ * as it is.
+ */
+export function logsIn(set: RegisterSet): { readonly logId: string; readonly version: number }[] {
+  const register = set.get(CHAINS);
+  const chains = decodedOrUndefined(register, decodeChains);
+  if (register === undefined || chains === undefined) return [];
+  return [...chains.logs.keys()].map((id) => ({ logId: String(id), version: register.version }));
+}
+
+export async function saveSet(
+  { backups }: SetBackupDeps,
+  { owner, set, source, because }: TakenSet,
+): Promise<RegistersBackup> {
+  const { outcome, ref } = await backups.write(owner, set, source);
+  return {
+    id: idOf(ref.key),
+    outcome,
+    source,
+    takenAt: ref.takenAt,
+    versions: listVersions(set),
+    cluster: { name: owner.name, fingerprint: String(owner.fingerprint) },
+    ...(because === undefined ? {} : { because }),
+  };
+}
+
+export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
+  const [only, ...others] = await backups.clusters();
+  if (only !== undefined && others.length === 0) return only;
+  throw new DrError('E_CONFIG', {
+    message:
+      only === undefined
+        ? 'The repository holds no backup of a Restate cluster. Nothing was changed.'
+        : `The repository holds backups of several clusters: ${[only, ...others].join(', ')}. Nothing was changed.`,
+    hint: 'Add `cluster.fingerprint` to the configuration.',
+  });
+}
+
+/** All registers of a cluster, and the cluster that they belong to. */
+export interface TakenSet {
+  readonly owner: { readonly name: string; readonly fingerprint: bigint };
+  readonly source: 'store' | 'caches';
+  readonly set: RegisterSet;
+  /** The reason why the registers were not read from the store. */
+  readonly because?: string;
+}
+
+/** The cluster that the registers must belong to, according to the configuration. */
+export interface ExpectedOwner {
+  readonly name: string;
+  readonly fingerprint?: bigint;
+}
+
+/** Throws if neither the store nor any cache has the registers, or if they belong to another cluster. */
+export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner): Promise<TakenSet> {
+  const { set, ...from } = await readRegisters(cluster);
+  if (!set.has(NODES))
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: `Cannot read the metadata store (${from.because}), and no reachable node has a cached copy of it. Nothing was written.`,
+      hint: 'Run `vlog-dr assess` to see which data survives and what to do next.',
+    });
+  return { ...owned(set, expected), ...from };
+}
+
+/**
+ * Reads a consistent set of registers from the store. If the store is down, takes the newest copy of each register from
+ * the nodes' caches instead. Registers that no node caches (leader epochs, rules) are then missing, which `source`
+ * indicates.
+ */
+export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
+  const observed = await cluster.observe();
+  let because = 'it is empty';
+  try {
+    const set = await cluster.registers.readAll();
+    const outdated = outdatedStore(new Map(Object.entries(listVersions(set))), observed);
+    if (set.has(NODES) && outdated === undefined) return { set, source: 'store' };
+    because = outdated ?? because;
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    because = error.message;
+  }
+  const caches = observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
+  return { set: mergeNewest(caches), source: 'caches', because };
+}
+
+function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner' | 'set'> {
+  const register = set.get(NODES);
+  const nodes = register && decodeNodes(register.bytes);
+  if (nodes?.ok !== true)
+    throw new DrError('E_CORRUPT', {
+      message: `Cannot read ${NODES}. ${nodes?.problem ?? ''} Nothing was written.`,
+    });
+  const { clusterName: name, fingerprint } = nodes.value;
+  if (name !== expected.name || (expected.fingerprint ?? fingerprint) !== fingerprint)
+    throw new DrError('E_WRONG_CLUSTER', {
+      message: `The nodes belong to cluster ${name} with fingerprint ${fingerprint}, but the configuration expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}. Nothing was written.`,
+      hint: 'If the cluster was provisioned again after its metadata was lost, stop it: its nodes overwrite the old log-stores.',
+      context: { name, fingerprint: String(fingerprint) },
+    });
+  return { owner: { name, fingerprint }, set };
+}
+
+/** A backup of a Restate cluster's registers. They are only useful together, so a backup holds all of them. */
+export const registersBackupSchema = z.object({
+  id: z.string(),
+  cluster: z.object({ name: z.string(), fingerprint: z.string() }),
+  outcome: z.enum(['written', 'there']),
+  /** `caches` means the nodes' cached copies. Registers that no node caches are then missing. */
+  source: z.enum(['store', 'caches']),
+  /** The reason why the registers were not read from the store. */
+  because: z.string().exactOptional(),
+  takenAt: z.number(),
+  /** Keyed by Restate's own register names. */
+  versions: z.record(z.string(), z.number()),
+});
+
+export type RegistersBackup = z.output<typeof registersBackupSchema>;

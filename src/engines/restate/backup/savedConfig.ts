@@ -1,0 +1,74 @@
+import { z } from 'zod';
+import { digestSchema } from '../../../core/codec/common.ts';
+import { createObject } from '../../../repository/documents.ts';
+import type { SavedConfig } from '../../../repository/identity.ts';
+import { decodeSigned, encodeDocument, withDigest } from '../../../repository/native/snapshots/format.ts';
+import { listed, type Repository, readObject } from '../../../repository/repository.ts';
+import { SetBackups } from '../../../repository/restate/registerSets.ts';
+import type { Clock } from '../../../system/ports.ts';
+
+/** The configuration file of a Restate cluster, saved so that it survives the loss of the operator's machine. */
+const savedConfigSchema = z.strictObject({
+  schemaVersion: z.literal(1),
+  kind: z.literal('restate-config'),
+  fingerprint: z.string().regex(/^\d{1,20}$/),
+  savedAt: z.number().int().min(0),
+  text: z.string().max(16 * 1024 * 1024),
+  digest: digestSchema,
+});
+
+const TIME_DIGITS = 16;
+
+export function configPrefix(fingerprint: bigint): string {
+  return `restate/${fingerprint}/config/`;
+}
+
+/** Returns the intact configuration that was saved last. */
+export async function loadRestateConfig(
+  repository: Repository,
+  fingerprint: bigint,
+): Promise<SavedConfig | undefined> {
+  const keys = await listed(repository, configPrefix(fingerprint), (key) => key);
+  for (const key of keys.sort().reverse()) {
+    const found = await readObject(repository, key, (bytes) => decodeSigned(savedConfigSchema, bytes));
+    if (found?.ok && found.value.fingerprint === String(fingerprint)) return found.value;
+  }
+  return undefined;
+}
+
+/** Saves a configuration, unless the one that was saved last is identical. */
+export async function saveRestateConfig(
+  repository: Repository,
+  { fingerprint, text, now }: { readonly fingerprint: bigint; readonly text: string; readonly now: number },
+): Promise<void> {
+  const newest = await loadRestateConfig(repository, fingerprint);
+  if (newest?.text === text) return;
+  // The last save must sort last, even if an earlier writer's clock was ahead.
+  const savedAt = Math.max(now, (newest?.savedAt ?? 0) + 1);
+  const head = { schemaVersion: 1, kind: 'restate-config', fingerprint: String(fingerprint) };
+  const document = withDigest({ ...head, savedAt, text });
+  const name = `${String(savedAt).padStart(TIME_DIGITS, '0')}-${document.digest}.json`;
+  await createObject(repository, `${configPrefix(fingerprint)}${name}`, encodeDocument(document));
+}
+
+/** Saves the configuration with the first backup that this process takes of each cluster, whichever command takes it. */
+export class BackupsWithConfig extends SetBackups {
+  readonly #clock: Clock;
+  readonly #text: string | undefined;
+  readonly #saved = new Set<bigint>();
+
+  constructor(deps: ConstructorParameters<typeof SetBackups>[0], text: string | undefined) {
+    super(deps);
+    this.#clock = deps.clock;
+    this.#text = text;
+  }
+
+  override async write(...backup: Parameters<SetBackups['write']>): ReturnType<SetBackups['write']> {
+    const written = await super.write(...backup);
+    const [{ fingerprint }] = backup;
+    if (this.#text !== undefined && !this.#saved.has(fingerprint))
+      await saveRestateConfig(this.repository, { fingerprint, text: this.#text, now: this.#clock.now() });
+    this.#saved.add(fingerprint);
+    return written;
+  }
+}

@@ -1,0 +1,279 @@
+import {
+  type ChannelCredentials,
+  Client,
+  connectivityState,
+  credentials,
+  type Metadata,
+  status,
+} from '@grpc/grpc-js';
+import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
+import { socketPath } from '../../../config/restateAddresses.ts';
+import { NotOffered, PortError, type PortFailure } from '../../../core/errors.ts';
+import type { AccessFailure } from '../../../core/evidence.ts';
+import { Dialer, type DialerOptions, type Endpoint } from './dialer.ts';
+import { type Method, reflect } from './reflection.ts';
+import { UncompressedReplies } from './uncompressedReplies.ts';
+
+export interface RestateClientOptions extends DialerOptions {
+  readonly requestTimeoutMs: number;
+}
+
+/** One request to one node. */
+export interface Call {
+  /** `node_ctl_svc.NodeCtlSvc/GetIdent`, without the engine's own prefix. */
+  readonly method: string;
+  readonly request?: object;
+  /** The call may change state, so its outcome is unknown if no reply arrives. */
+  readonly changes?: boolean;
+  /** Set for calls that may take longer than the default request timeout. */
+  readonly timeoutMs?: number;
+}
+
+/** Registers with many chains are large. */
+const MESSAGE_BYTES = 256 * 1024 * 1024;
+/**
+ * A node sends at most one window of data for each round trip. HTTP/2's default of 64 KiB would limit a link with 50 ms
+ * of delay to 1.3 MB/s.
+ */
+const WINDOW_BYTES = 16 * 1024 * 1024;
+const PACKAGE = 'restate';
+
+/**
+ * A gRPC client for any node, by its advertised address. It learns each node's methods once, by reflection. Calling a method that the
+ * node lacks throws `notFound` with the method's name. The only retry is a single one for a read that timed out.
+ */
+export class RestateClient {
+  readonly dialer: Dialer;
+  readonly #options: RestateClientOptions;
+  readonly #clients = new Map<string, { readonly dialled: string; readonly client: Client }>();
+  readonly #offers = new Map<string, Promise<PackageDefinition>>();
+
+  constructor(options: RestateClientOptions) {
+    this.#options = options;
+    this.dialer = new Dialer(options);
+  }
+
+  async ask<Reply extends object>(address: string, call: Call): Promise<Reply> {
+    const ask = () => this.#ask<Reply>(address, call);
+    return await (call.changes ? ask() : askedAgain(ask));
+  }
+
+  /** The `Date` header of a node's reply, in milliseconds since 1970. */
+  async readDate(address: string): Promise<number | undefined> {
+    let date = Number.NaN;
+    await this.#ask(address, { method: 'node_ctl_svc.NodeCtlSvc/GetIdent' }, (headers) => {
+      date = Date.parse(headers.get('date').join(','));
+    });
+    return Number.isNaN(date) ? undefined : date;
+  }
+
+  async #ask<Reply extends object>(
+    address: string,
+    call: Call,
+    onHeaders?: (headers: Metadata) => void,
+  ): Promise<Reply> {
+    const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
+    const channel = await this.channel(address);
+    return await new Promise<Reply>((resolve, reject) => {
+      const request = channel.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        call.request ?? {},
+        new UncompressedReplies(),
+        { deadline: this.#deadline(call.timeoutMs) },
+        (error, reply) => {
+          if (error !== null || reply === undefined) reject(translate(subjectOf(address, call), error));
+          else resolve(reply as Reply);
+        },
+      );
+      if (onHeaders !== undefined) request.on('metadata', onHeaders);
+    });
+  }
+
+  /** Collects all messages of a streamed reply. */
+  askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
+    return askedAgain(() => this.#askAll<Reply>(address, call));
+  }
+
+  async #askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
+    const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
+    const stream = (await this.channel(address)).makeServerStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      call.request ?? {},
+      { deadline: this.#deadline(call.timeoutMs) },
+    );
+    const replies: Reply[] = [];
+    try {
+      for await (const reply of stream) replies.push(reply as Reply);
+    } catch (error) {
+      throw translate(subjectOf(address, call), error);
+    }
+    return replies;
+  }
+
+  /** The names in one enumeration of a node's API; none if its version lacks the enumeration. */
+  async listEnum(address: string, name: string): Promise<string[]> {
+    const definition = (await this.#loadDefinitions(address))[`${PACKAGE}.${name}`] as
+      | { readonly type: { readonly value?: readonly { readonly name: string }[] } }
+      | undefined;
+    return definition?.type.value?.map((value) => value.name) ?? [];
+  }
+
+  close(): void {
+    for (const { client } of this.#clients.values()) client.close();
+    this.#clients.clear();
+    this.dialer.close();
+  }
+
+  async #findMethod(address: string, name: string): Promise<Method> {
+    const [service = '', method = ''] = name.split('/');
+    const offered = (await this.#loadDefinitions(address))[`${PACKAGE}.${service}`] as
+      | ServiceDefinition
+      | undefined;
+    const found = offered?.[method];
+    if (found !== undefined) return found;
+    throw new NotOffered({
+      subject: `restate ${name} at ${address}`,
+      message:
+        'this node does not support the call. Restate 1.5 or later is required, and some calls need a newer version',
+    });
+  }
+
+  /** Nodes run different versions during an upgrade, so each node is asked separately. A failure is not cached. */
+  #loadDefinitions(address: string): Promise<PackageDefinition> {
+    const known = this.#offers.get(address);
+    if (known !== undefined) return known;
+    const asked = this.channel(address)
+      .then((channel) => reflect(channel, this.#deadline()))
+      .catch((error: unknown) => {
+        this.#offers.delete(address);
+        throw translate({ subject: `reflection at ${address}`, changes: false }, error);
+      });
+    this.#offers.set(address, asked);
+    return asked;
+  }
+
+  /**
+   * The gRPC channel to a node. It is closed together with this client. Unless the channel is connected, the address is
+   * resolved again, because a port-forward may have moved.
+   */
+  async channel(address: string): Promise<Client> {
+    const open = this.#clients.get(address)?.client;
+    if (open?.getChannel().getConnectivityState(false) === connectivityState.READY) return open;
+    const endpoint = await this.dialer.resolve(address);
+    const known = this.#clients.get(address);
+    if (known?.dialled === endpoint.dialled) return known.client;
+    known?.client.close();
+    const client = openChannel(endpoint);
+    this.#clients.set(address, { dialled: endpoint.dialled, client });
+    return client;
+  }
+
+  #deadline(timeoutMs = this.#options.requestTimeoutMs): number {
+    return Date.now() + timeoutMs;
+  }
+}
+
+function openChannel({ dialled, tls }: Endpoint): Client {
+  const path = socketPath(dialled);
+  return new Client(path === undefined ? hostAndPort(dialled) : `unix:${path}`, channelCredentials(tls), {
+    'grpc.max_receive_message_length': MESSAGE_BYTES,
+    'grpc.max_send_message_length': MESSAGE_BYTES,
+    'grpc-node.flow_control_window': WINDOW_BYTES,
+    // Keep the backoff short, so that a node is reachable as soon as it comes back.
+    'grpc.initial_reconnect_backoff_ms': 100,
+    'grpc.max_reconnect_backoff_ms': 1_000,
+    ...(tls?.servername !== undefined && { 'grpc.ssl_target_name_override': tls.servername }),
+  });
+}
+
+/** gRPC assumes port 443 even without TLS, so the port is always spelled out. */
+function hostAndPort(address: string): string {
+  const { protocol, hostname, port } = new URL(address);
+  return `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;
+}
+
+function channelCredentials(tls: Endpoint['tls']): ChannelCredentials {
+  if (tls === undefined) return credentials.createInsecure();
+  const { ca, key, cert, checkServerIdentity } = tls;
+  const bytes = (text: string | undefined) => (text === undefined ? null : Buffer.from(text));
+  return credentials.createSsl(bytes(ca), bytes(key), bytes(cert), { checkServerIdentity });
+}
+
+function subjectOf(address: string, call: Call): { subject: string; changes: boolean } {
+  return { subject: `${call.method} at ${address}`, changes: call.changes === true };
+}
+
+/** What grpc-js rejects with. */
+interface GrpcFailure extends Error {
+  readonly code: number;
+  readonly details: string;
+}
+
+function isGrpcFailure(error: unknown): error is GrpcFailure {
+  return error instanceof Error && 'code' in error && typeof error.code === 'number' && 'details' in error;
+}
+
+/** Matches the errors that the client raises before it has sent anything. */
+const NOT_SENT =
+  /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|No connection established|before (headers|connection)/i;
+
+const MEANING: Readonly<Record<number, PortFailure>> = {
+  [status.NOT_FOUND]: 'notFound',
+  [status.UNIMPLEMENTED]: 'notFound',
+  [status.FAILED_PRECONDITION]: 'conflict',
+  [status.ALREADY_EXISTS]: 'conflict',
+  [status.ABORTED]: 'conflict',
+  [status.PERMISSION_DENIED]: 'denied',
+  [status.UNAUTHENTICATED]: 'denied',
+  [status.INVALID_ARGUMENT]: 'denied',
+  [status.DATA_LOSS]: 'corrupt',
+};
+
+/**
+ * Retries a request once if it timed out. A node under load is slow, not unreachable, and treating it as unreachable
+ * would make logs look unsealable. Use this only for requests that change nothing.
+ */
+export async function askedAgain<T>(ask: () => Promise<T>): Promise<T> {
+  try {
+    return await ask();
+  } catch (error) {
+    const cause = error instanceof Error ? error.cause : undefined;
+    if (!isGrpcFailure(cause) || cause.code !== status.DEADLINE_EXCEEDED) throw error;
+    return await ask();
+  }
+}
+
+/**
+ * Converts a gRPC error to a `PortError`. If `changes` is set, a call that was sent but not answered has an unknown
+ * outcome.
+ */
+export function translate(
+  call: { readonly subject: string; readonly changes: boolean },
+  error: unknown,
+): Error {
+  if (!isGrpcFailure(error)) return error instanceof Error ? error : new Error(String(error));
+  const { code, details } = error;
+  const subject = `restate ${call.subject}`;
+  const known = MEANING[code];
+  if (known !== undefined) return new PortError(known, { subject, message: details, cause: error });
+  const wasSent = code !== status.UNAVAILABLE || !NOT_SENT.test(details);
+  return new PortError(call.changes && wasSent ? 'outcomeUnknown' : 'unavailable', {
+    subject,
+    message: details,
+    cause: error,
+  });
+}
+
+/** grpc-js reports a failed handshake as an unavailable server, and gives OpenSSL's reason only as text. */
+const TLS_FAILURE = /certificate|SSL routines|ERR_TLS_|ERR_SSL_/i;
+
+/** Distinguishes a server that refuses us from one that does not answer. */
+export function classifyAccessFailure({ cause }: PortError): AccessFailure | undefined {
+  if (!isGrpcFailure(cause)) return undefined;
+  if (cause.code === status.UNAUTHENTICATED || cause.code === status.PERMISSION_DENIED) return 'credentials';
+  return cause.code === status.UNAVAILABLE && TLS_FAILURE.test(cause.details) ? 'tls' : undefined;
+}

@@ -1,0 +1,270 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { largest } from '../../../../core/compare.ts';
+import { isPortError, PortError } from '../../../../core/errors.ts';
+import { splitLogletId } from '../../../../core/restate/loglets.ts';
+import type { NewRecord, StoredRecord } from '../../../../core/restate/records.ts';
+import { collectBuffersPromptly } from '../../../../system/garbage.ts';
+import type { LogletWrite, RecordAccess, RecordBatch } from '../../cluster.ts';
+import { encodeMessage, type Field, lengthPrefixed, Message } from '../../format/bilrost.ts';
+import type { RestateClient } from '../client.ts';
+import { type FabricCall, FabricConnection } from './connection.ts';
+
+const SERVICE = { logServerData: 26, logServerMeta: 27, sequencerMeta: 45, partitionLeader: 55 } as const;
+/** The statuses in a log-server's reply, by their numbers. */
+const STATUSES = [
+  'unknown',
+  'ok',
+  'disabled',
+  'dropped',
+  'sealed',
+  'sealing',
+  'of another sequencer',
+  'out of bounds',
+  'malformed',
+];
+const READ_BYTES = 4 * 1024 * 1024;
+/** A log-server declines the first call for a loglet while it loads it. */
+const TRIES = 5;
+const RETRY_MS = 100;
+
+/** Reads and writes the records of a cluster through its fabric, with one connection to each node. */
+export class Fabric implements RecordAccess {
+  readonly #client: RestateClient;
+  readonly #timeoutMs: number;
+  readonly #connections = new Map<string, Promise<FabricConnection>>();
+
+  constructor(client: RestateClient, timeoutMs: number) {
+    this.#client = client;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async read(...[address, range]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
+    const { logletId, from, to, maxBytes = READ_BYTES, previousBytes } = range;
+    // A log-server always returns the first record, whatever its size, so a strict read begins one record early.
+    const isStrict = previousBytes !== undefined && from > 1n;
+    const fields: Field[] = [
+      [1, requestHeader(logletId, 0n)],
+      [2, isStrict ? maxBytes + previousBytes : maxBytes],
+      [4, isStrict ? from - 1n : from],
+      [5, to],
+    ];
+    const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false };
+    const payload = encodeMessage(fields);
+    const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
+    return decoded(address, () => decodeBatch(reply, range));
+  }
+
+  async askSequencer(address: string, logletId: bigint): ReturnType<RecordAccess['askSequencer']> {
+    const { logId, index } = splitLogletId(logletId);
+    const header = encodeMessage([
+      [1, logId],
+      [2, index],
+      [3, logletId],
+    ]);
+    const reply = await this.#call(address, {
+      service: SERVICE.sequencerMeta,
+      type: 'GetSequencerState',
+      sortCode: logletId,
+      payload: encodeMessage([[1, header]]),
+      changes: false,
+    });
+    return decoded(address, () => {
+      const state = reply.message(1);
+      // The third field is present only if the node declines.
+      return state.has(3) || !state.has(1)
+        ? undefined
+        : { tail: state.number(1), sealed: state.number(2) > 0n };
+    });
+  }
+
+  async store(
+    ...[address, loglet, { firstOffset, records, createdAt }]: Parameters<RecordAccess['store']>
+  ): Promise<void> {
+    const stamped = records.map((record) => ({
+      createdAt: BigInt(createdAt) * 1_000_000n,
+      keys: encodeKey(record),
+      body: record.body,
+    }));
+    await this.storeArchived(address, loglet, { firstOffset, records: stamped });
+  }
+
+  async storeArchived(
+    ...[address, loglet, { firstOffset, records }]: Parameters<RecordAccess['storeArchived']>
+  ): Promise<void> {
+    const encoded = records.map((record) =>
+      lengthPrefixed(
+        encodeMessage([
+          [1, record.createdAt],
+          [2, record.keys],
+          [3, record.body],
+        ]),
+      ),
+    );
+    const payload = encodeMessage([
+      [1, requestHeader(loglet.logletId, firstOffset)],
+      [4, firstOffset],
+      [5, encodeSequencer(loglet)],
+      [7, encodeMessage([[0, Buffer.concat(encoded)]])],
+    ]);
+    const call = {
+      service: SERVICE.logServerData,
+      type: 'Store',
+      sortCode: loglet.logletId,
+      payload,
+      changes: true,
+    };
+    await this.#callLogServer(address, call, ['ok']);
+  }
+
+  async seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void> {
+    const payload = encodeMessage([
+      [1, requestHeader(loglet.logletId, tail)],
+      [2, encodeSequencer(loglet)],
+    ]);
+    const call = {
+      service: SERVICE.logServerMeta,
+      type: 'Seal',
+      sortCode: loglet.logletId,
+      payload,
+      changes: true,
+    };
+    await this.#callLogServer(address, call, ['ok', 'sealed']);
+  }
+
+  async append(address: string, partitionId: number, records: readonly NewRecord[]): Promise<void> {
+    const encoded = records.map((record) =>
+      lengthPrefixed(
+        encodeMessage([
+          [1, encodeKey(record)],
+          [2, record.body],
+        ]),
+      ),
+    );
+    const payload = encodeMessage([[1, Buffer.concat(encoded)]]);
+    const call = {
+      service: SERVICE.partitionLeader,
+      type: 'IngestRequest',
+      sortCode: BigInt(partitionId),
+      payload,
+      changes: true,
+    };
+    const reply = await this.#call(address, call);
+    if (decoded(address, () => reply.message(1).has(1))) return;
+    throw new PortError('unavailable', {
+      subject: `restate IngestRequest at ${address}`,
+      message: `the node did not append to partition ${partitionId}; it may not be the leader`,
+    });
+  }
+
+  async close(): Promise<void> {
+    for (const opened of await Promise.allSettled(this.#connections.values()))
+      if (opened.status === 'fulfilled') opened.value.close();
+    this.#connections.clear();
+  }
+
+  async #callLogServer(address: string, call: FabricCall, accepted: readonly string[]): Promise<Message> {
+    const reply = await this.#call(address, call);
+    const status = STATUSES[Number(decoded(address, () => reply.message(1).number(4)))] ?? 'unknown';
+    if (accepted.includes(status)) return reply;
+    throw new PortError(status === 'sealed' ? 'conflict' : 'unavailable', {
+      subject: `restate ${call.type} at ${address}`,
+      message: `the log-server replied with the status "${status}"`,
+    });
+  }
+
+  async #call(address: string, call: FabricCall): Promise<Message> {
+    const connection = await this.#connect(address);
+    for (let tries = 1; ; tries += 1) {
+      try {
+        const reply = await connection.call(call);
+        if (reply.length > 2 * READ_BYTES) collectBuffersPromptly();
+        return decoded(address, () => new Message(reply));
+      } catch (error) {
+        if (!isPortError(error, 'unavailable') || !connection.isOpen || tries === TRIES) throw error;
+        await sleep(RETRY_MS);
+      }
+    }
+  }
+
+  /** Replaces a connection that has failed, because a recovery restarts nodes. */
+  #connect(address: string): Promise<FabricConnection> {
+    const reopen = (): Promise<FabricConnection> => this.#open(address);
+    const connection =
+      this.#connections.get(address)?.then((known) => (known.isOpen ? known : reopen()), reopen) ?? reopen();
+    this.#connections.set(address, connection);
+    return connection;
+  }
+
+  async #open(address: string): Promise<FabricConnection> {
+    const { cluster_name: clusterName } = await this.#client.ask<{ cluster_name: string }>(address, {
+      method: 'node_ctl_svc.NodeCtlSvc/GetIdent',
+    });
+    return await FabricConnection.open(await this.#client.channel(address), {
+      address,
+      clusterName,
+      timeoutMs: this.#timeoutMs,
+    });
+  }
+}
+
+function decodeBatch(reply: Message, { from, to }: { from: bigint; to: bigint }): RecordBatch {
+  const records: StoredRecord[] = [];
+  let trimmedTo: bigint | undefined;
+  let hasRecord = false;
+  for (const entry of reply.messages(3)) {
+    const item = entry.message(1);
+    if (item.has(2)) trimmedTo = item.message(2).number(1);
+    // Any other kind of item is a gap.
+    if (!item.has(1)) continue;
+    hasRecord = true;
+    if (entry.number(0) < from) continue;
+    const record = item.message(1);
+    const createdAtNs = record.number(1);
+    records.push({
+      offset: entry.number(0),
+      createdAt: Number(createdAtNs / 1_000_000n),
+      createdAtNs,
+      keys: record.bytes(3),
+      body: record.message(2).bytes(1),
+    });
+  }
+  const [next, localTail] = [reply.number(2), reply.message(1).number(1)];
+  return {
+    records,
+    next: largest(next, from),
+    isFull: hasRecord && next <= to && next < localTail,
+    ...(trimmedTo !== undefined && trimmedTo >= from && { trimmedTo }),
+  };
+}
+
+/** The log-server takes all records below `committedTail` as committed. Zero means unknown. */
+function requestHeader(logletId: bigint, committedTail: bigint): Uint8Array {
+  return encodeMessage([
+    [1, logletId],
+    [2, committedTail],
+  ]);
+}
+
+function encodeKey({ partitionKey }: NewRecord): Uint8Array {
+  return encodeMessage([[1, partitionKey]]);
+}
+
+function encodeSequencer({ sequencer }: LogletWrite): Uint8Array {
+  return encodeMessage([
+    [0, sequencer.id],
+    [1, sequencer.generation],
+  ]);
+}
+
+function decoded<T>(address: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    throw new PortError('corrupt', {
+      subject: `restate at ${address}`,
+      message: `cannot decode the reply: ${cause.message}`,
+      cause,
+    });
+  }
+}

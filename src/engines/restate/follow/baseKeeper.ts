@@ -1,0 +1,188 @@
+import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
+import type { History } from '../../../core/restate/history.ts';
+import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
+import { findUsableBase } from '../../../repository/restate/records/check.ts';
+import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
+import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restate/records/pruneBranches.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import { type FollowEvent, rest } from '../../follow/status.ts';
+import type { Alarms } from '../../native/follow/logFollower.ts';
+import { takeContinuedBase } from '../archive/continuedBase.ts';
+import type { BaseDeps } from '../backup/base.ts';
+import type { RecordFollower } from './recordFollower.ts';
+
+interface PrunerDeps {
+  readonly clock: Clock;
+  readonly reporter: Pick<Reporter, 'warn'>;
+  /** The days of `repository.retention`. */
+  readonly lockedDays: number | undefined;
+  readonly backups: SetBackups;
+}
+
+interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps {
+  readonly records: Pick<RecordFollower, 'archive' | 'clock' | 'status' | 'requestHeartbeat'>;
+  readonly random: Pick<Random, 'ulid'>;
+  readonly reporter: Pick<Reporter, 'stage' | 'warn'>;
+  readonly alarms: Alarms;
+  readonly emit: (event: FollowEvent) => void;
+}
+
+export interface BaseSchedule {
+  readonly everyMs: number;
+  /** Returns the length of the time range that stays restorable. */
+  readonly keepMs: (cluster: string) => Promise<number>;
+}
+
+const CHECK_MS = 250;
+const RETRY_MS = { first: 5_000, most: 300_000 } as const;
+/** How long the archive may take to reach the end of a new base. */
+const REACH = { forMs: 120_000, everyMs: 100 } as const;
+
+/** Takes a base at the start of each history and then at intervals, and deletes what the retained time range no longer needs. */
+export class BaseKeeper {
+  readonly #deps: BaseKeeperDeps;
+  readonly #schedule: BaseSchedule;
+  readonly #pruner: Pruner;
+  /** The newest base that the current history continues. */
+  #newest: (Pick<BaseRef, 'id' | 'at'> & { readonly history: number }) | undefined;
+  #mustReplace = false;
+  /** The retention that the last prune used. */
+  #keepMs = Infinity;
+
+  constructor(deps: BaseKeeperDeps, schedule: BaseSchedule) {
+    // Bases are due, and expire, by the nodes' clocks.
+    this.#deps = { ...deps, clock: deps.records.clock };
+    this.#schedule = schedule;
+    this.#pruner = new Pruner(this.#deps);
+  }
+
+  get newest(): Pick<BaseRef, 'id' | 'at'> | undefined {
+    return this.#newest;
+  }
+
+  /** The moments from this time on are retained. */
+  get keepFrom(): number {
+    return this.#deps.clock.now() - this.#keepMs;
+  }
+
+  /** Takes a base at once, unless there is a later one than the unusable base of this time. */
+  replace(at: number): void {
+    if ((this.#newest?.at ?? 0) <= at) this.#mustReplace = true;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, alarms } = this.#deps;
+    let retryMs: number = RETRY_MS.first;
+    while (!signal.aborted) {
+      try {
+        await this.#takeIfDue(signal);
+        retryMs = RETRY_MS.first;
+        await rest(clock, CHECK_MS, signal);
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!(error instanceof DrError) && !isPortError(error)) throw error;
+        const hint = error instanceof DrError && error.hint !== undefined ? ` ${error.hint}` : '';
+        alarms.raise('baseFailing', null, `Cannot take a base: ${causeOf(error)}${hint}`);
+        await rest(clock, retryMs, signal);
+        retryMs = Math.min(2 * retryMs, RETRY_MS.most);
+      }
+    }
+  }
+
+  async #takeIfDue(signal: AbortSignal): Promise<void> {
+    const { records, random, alarms, emit } = this.#deps;
+    const {
+      archive,
+      status: { history },
+    } = records;
+    // A resumed history has not been compared with the cluster until this follower has added to it.
+    const isCurrent = records.status.storedBytes > 0 && history?.completeUntil !== undefined;
+    if (archive === undefined || history === undefined || !isCurrent || !this.#isDue(history)) return;
+    // A restore point or another follower may have taken a base meanwhile.
+    const known = await findUsableBase(
+      new RecordArchive(this.#deps.repository, archive.fingerprint),
+      history,
+    );
+    if (known !== undefined) this.#newest = { history: history.number, id: known.id, at: known.at };
+    const base = this.#isDue(history)
+      ? await takeContinuedBase(
+          { ...this.#deps, signal },
+          { id: random.ulid(), history: history.number },
+          (at) => this.#awaitArchive(at, signal),
+        )
+      : undefined;
+    if (base !== undefined) this.#newest = { history: history.number, id: base.id, at: base.at };
+    if (base !== undefined) this.#mustReplace = false;
+    alarms.clear(null, 'baseFailing', 'archiveGap');
+    const deleted = await this.#pruner.prune(archive.fingerprint, async (cluster) => {
+      this.#keepMs = await this.#schedule.keepMs(cluster);
+      return this.#keepMs;
+    });
+    if (base !== undefined)
+      emit({ event: 'base', id: base.id, at: base.at, history: history.number, deleted });
+  }
+
+  #isDue({ number }: History): boolean {
+    const newest = this.#newest;
+    if (this.#mustReplace) return true;
+    return (
+      newest?.history !== number || Math.abs(this.#deps.clock.now() - newest.at) >= this.#schedule.everyMs
+    );
+  }
+
+  async #awaitArchive(at: number, signal: AbortSignal): Promise<History | undefined> {
+    const { records, clock } = this.#deps;
+    const read = (): History | undefined => {
+      const { history } = records.status;
+      if ((history?.completeUntil ?? 0) < at) records.requestHeartbeat();
+      return history;
+    };
+    return await pollUntil(
+      clock,
+      { ...REACH, signal },
+      read,
+      (history) => (history?.completeUntil ?? 0) >= at,
+    );
+  }
+}
+
+/** Prunes bases, records and register sets. A failure only causes a warning, because an account that may not delete is a sensible setup. */
+export class Pruner {
+  readonly #deps: PrunerDeps;
+  #hasWarned = false;
+
+  constructor(deps: PrunerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Prunes a branch and those that it has replaced. Returns the number of deleted objects. */
+  async prune(fingerprint: bigint, readKeepMs: BaseSchedule['keepMs']): Promise<number> {
+    const { clock, lockedDays, backups } = this.#deps;
+    try {
+      const keepMs = await readKeepMs(String(fingerprint));
+      const sets = { keep: SETS_KEPT, keepMs };
+      const plan = await planBranchesPrune(backups, fingerprint, {
+        keepMs,
+        sets,
+        now: clock.now(),
+        lockedDays,
+      });
+      const deleted = await applyBranchesPrune(plan);
+      this.#warn(plan.skipped[0]);
+      return deleted.flat().length;
+    } catch (error) {
+      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      this.#warn(causeOf(error));
+      return 0;
+    }
+  }
+
+  #warn(reason: string | undefined): void {
+    if (reason !== undefined && !this.#hasWarned)
+      this.#deps.reporter.warn(`Old bases and records were not deleted: ${reason}`);
+    this.#hasWarned = reason !== undefined;
+  }
+}

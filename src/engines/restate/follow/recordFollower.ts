@@ -1,0 +1,174 @@
+import { DrError, isPortError } from '../../../core/errors.ts';
+import type { History } from '../../../core/restate/history.ts';
+import { durationText } from '../../../core/text.ts';
+import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
+import { type FollowEvent, rest } from '../../follow/status.ts';
+import type { Alarms } from '../../native/follow/logFollower.ts';
+import { Archiver, type ArchiverDeps, type Round } from '../archive/archiver.ts';
+import { describeGaps, describeRollback, MAX_LAG_MS, toLogRange } from '../archive/summary.ts';
+import { RoundPacer } from './roundPacer.ts';
+
+/** The state of the record archive, for the metrics and the final event. */
+export interface RecordsStatus {
+  /** Absent until the first round. */
+  readonly history?: History;
+  /** The time up to which the archive is complete, or at which the follower started if it has never been. */
+  readonly completeUntil: number;
+  readonly records: number;
+  readonly storedBytes: number;
+  readonly gaps: number;
+  readonly failures: number;
+  /** How far this machine's clock is ahead of the nodes' clocks, by which all times here are. */
+  readonly skewMs: number;
+}
+
+interface RecordFollowerDeps extends ArchiverDeps {
+  readonly alarms: Alarms;
+  readonly emit: (event: FollowEvent) => void;
+}
+
+const RETRY_MS = 1_000;
+/** A shorter failure, such as the restart of a single node, raises no alarm. */
+const ALARM_AFTER_MS = 10_000;
+/** Nothing undoes a rollback, so its alarm stands only long enough for monitoring to see it. */
+const ROLLBACK_ALARM_MS = 15 * 60_000;
+
+/** Archives the committed records of all logs until it is told to stop. */
+export class RecordFollower {
+  readonly #deps: RecordFollowerDeps;
+  readonly #archiver: Archiver;
+  readonly #startedAt: number;
+  #status: Omit<RecordsStatus, 'completeUntil' | 'skewMs'> & { readonly completeUntil?: number | undefined };
+  #rolledBackAt = -Infinity;
+  #failingSince: number | undefined;
+  #obstacles: readonly string[] = [];
+
+  constructor(deps: RecordFollowerDeps) {
+    this.#deps = { ...deps, clock: steadyClock(deps.clock) };
+    this.#archiver = new Archiver(deps, { isFollower: true });
+    this.#startedAt = this.#deps.clock.now();
+    this.#status = { records: 0, storedBytes: 0, gaps: 0, failures: 0 };
+  }
+
+  get status(): RecordsStatus {
+    const { clock } = this.#archiver;
+    const { completeUntil = clock.now() - (clock.monotonic() - this.#startedAt) } = this.#status;
+    return { ...this.#status, completeUntil, skewMs: clock.skewMs };
+  }
+
+  /** The time by the nodes' clocks. */
+  get clock(): Clock {
+    return this.#archiver.clock;
+  }
+
+  get archive(): RecordArchive | undefined {
+    return this.#archiver.archive;
+  }
+
+  /** See `ClusterWatch.cachedVersions`. */
+  get cachedVersions(): string | undefined {
+    return this.#archiver.cachedVersions;
+  }
+
+  /** Makes the next round record the time up to which the archive is complete, even if the logs are idle. */
+  requestHeartbeat(): void {
+    this.#archiver.requestHeartbeat();
+  }
+
+  /** Stores the records that are still in memory again. */
+  requestCompaction(): void {
+    this.#archiver.requestCompaction();
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps;
+    const pacer = new RoundPacer();
+    while (!signal.aborted) {
+      const began = clock.now();
+      const round = await this.#runRound();
+      const pauseMs =
+        round === undefined ? RETRY_MS : round.hasMore ? 0 : pacer.pauseAfter(clock.now() - began);
+      if (pauseMs > 0) await rest(clock, pauseMs, signal);
+    }
+    // A last round archives what was committed before the stop.
+    this.requestHeartbeat();
+    if (this.#failingSince === undefined) await this.#runRound();
+    await this.#archiver.close();
+  }
+
+  /** Raises or clears the alarms that depend on time. It is called from outside, because a round may hang in a request. */
+  checkLag(): void {
+    const { alarms, clock } = this.#deps;
+    const { completeUntil, skewMs } = this.status;
+    const lagMs = this.clock.now() - completeUntil;
+    const message = [`The record archive is ${durationText(lagMs)} behind the cluster.`, ...this.#obstacles];
+    if (lagMs > MAX_LAG_MS) alarms.raise('archiveBehind', null, message.join(' '));
+    else alarms.clear(null, 'archiveBehind');
+    if (Math.abs(skewMs) > MAX_SKEW_MS) alarms.raise('clockSkew', null, describeSkew(skewMs));
+    else if (Math.abs(skewMs) < MAX_SKEW_MS / 2) alarms.clear(null, 'clockSkew');
+    if (clock.now() - this.#rolledBackAt > ROLLBACK_ALARM_MS) alarms.clear(null, 'rolledBack');
+  }
+
+  async #runRound(): Promise<Round | undefined> {
+    const { alarms, clock } = this.#deps;
+    try {
+      const round = await this.#archiver.runRound();
+      this.#failingSince = undefined;
+      alarms.clear(null, 'archiveFailing');
+      this.#account(round);
+      return round;
+    } catch (error) {
+      if (!isPortError(error) && !(error instanceof DrError)) throw error;
+      this.#status = { ...this.#status, failures: this.#status.failures + 1 };
+      this.#failingSince ??= clock.now();
+      const isLasting =
+        !isPortError(error) || !error.isTransient || clock.now() - this.#failingSince >= ALARM_AFTER_MS;
+      if (isLasting) alarms.raise('archiveFailing', null, `Records cannot be archived: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  #account({ history, isNewHistory, records, storedBytes, obstacles }: Round): void {
+    const before = this.#status;
+    const { number, start, completeUntil, clockEpoch } = history;
+    const isOther = number !== before.history?.number;
+    // Report a history's gaps only if this follower saw the history begin, or if the history was never complete. A
+    // history that never became complete passes its gaps on to the next one, so they must not be reported twice.
+    const isRepeated = before.history !== undefined && before.history.completeUntil === undefined;
+    const isNews =
+      isOther && !isRepeated && (isNewHistory || completeUntil === undefined || before.history !== undefined);
+    const gaps = isNews ? start.gaps : [];
+    this.#obstacles = obstacles;
+    this.#status = {
+      history,
+      // A time without an epoch is by the clock of an earlier follower.
+      completeUntil: (clockEpoch && completeUntil) ?? before.completeUntil,
+      records: before.records + records,
+      storedBytes: before.storedBytes + storedBytes,
+      gaps: before.gaps + gaps.length,
+      failures: before.failures,
+    };
+    if (!isOther) return;
+    const { emit, alarms } = this.#deps;
+    emit({
+      event: 'history',
+      number,
+      isNew: isNewHistory,
+      reason: start.reason,
+      gaps: start.gaps.map(toLogRange),
+    });
+    if (gaps.length > 0) alarms.raise('archiveGap', null, describeGaps(gaps.map(toLogRange)));
+    // Another writer may have noticed the rollback just before this follower started.
+    const isRecent = this.clock.now() - start.at < ROLLBACK_ALARM_MS;
+    if (start.rolledBack === undefined || !(isNews || isRecent)) return;
+    this.#rolledBackAt = this.#deps.clock.now();
+    const advice = 'Run `vlog-dr assess` to see which moment still has those records.';
+    alarms.raise('rolledBack', null, `${describeRollback(start.rolledBack)} ${advice}`);
+  }
+}
+
+function describeSkew(skewMs: number): string {
+  const apart = `${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+  return `This machine's clock is ${apart} the nodes' clocks. Backups are not affected, because they use the nodes' time. Correct the clock that is wrong.`;
+}

@@ -1,0 +1,238 @@
+import { type Duplex, Writable } from 'node:stream';
+import {
+  ApiException,
+  AppsV1Api,
+  AuthorizationV1Api,
+  CoreV1Api,
+  Exec,
+  KubeConfig,
+  PortForward,
+  type V1Pod,
+  type V1StatefulSet,
+  type V1Status,
+} from '@kubernetes/client-node';
+import type { KubernetesTarget } from '../../../../../config/config.ts';
+import { DrError, isPortError, PortError, type PortFailure } from '../../../../../core/errors.ts';
+import { COMMAND_TIMEOUT_MS, type Outcome } from '../runner.ts';
+
+/** The part of a WebSocket that we use. The client's own type comes from a package without declarations. */
+export interface Channel {
+  on(event: 'close' | 'error', listener: () => void): unknown;
+  terminate(): void;
+}
+
+const REQUEST_TIMEOUT_MS = 30_000;
+const FAILURES: Readonly<Record<number, PortFailure>> = {
+  401: 'denied',
+  403: 'denied',
+  404: 'notFound',
+  409: 'conflict',
+};
+
+/** The calls to the Kubernetes API that vlog-dr makes, in one namespace. Every call may throw `PortError`. */
+export class KubernetesApi {
+  readonly namespace: string;
+  readonly #target: KubernetesTarget;
+  #loaded: KubeConfig | undefined;
+
+  /**
+   * Throws `E_CONFIG` if there is no usable kubeconfig. With `isLazy`, each call fails with `denied` instead, so that
+   * commands that never call the API work without credentials for it.
+   */
+  constructor(target: KubernetesTarget, { isLazy = false } = {}) {
+    this.namespace = target.namespace;
+    this.#target = target;
+    if (!isLazy) this.#loaded = loadConfig(target);
+  }
+
+  get #config(): KubeConfig {
+    this.#loaded ??= loadConfig(this.#target);
+    return this.#loaded;
+  }
+
+  get #core(): CoreV1Api {
+    return this.#config.makeApiClient(CoreV1Api);
+  }
+
+  /** The name of the kubeconfig context in use, or `undefined` inside a pod. */
+  get context(): string | undefined {
+    const name = this.#config.getCurrentContext();
+    return name === 'inClusterContext' ? undefined : name;
+  }
+
+  pod(name: string): Promise<V1Pod | undefined> {
+    const request = { namespace: this.namespace, name };
+    return ifFound(call(`get pod ${name}`, () => this.#core.readNamespacedPod(request)));
+  }
+
+  async pods(labelSelector?: string): Promise<V1Pod[]> {
+    const request = { namespace: this.namespace, ...(labelSelector !== undefined && { labelSelector }) };
+    return (await call('list pods', () => this.#core.listNamespacedPod(request))).items;
+  }
+
+  async statefulSets(): Promise<V1StatefulSet[]> {
+    const apps = () => this.#config.makeApiClient(AppsV1Api);
+    const request = { namespace: this.namespace };
+    return (await call('list statefulsets', () => apps().listNamespacedStatefulSet(request))).items;
+  }
+
+  createPod(body: V1Pod): Promise<V1Pod> {
+    return call('create pod', () => this.#core.createNamespacedPod({ namespace: this.namespace, body }));
+  }
+
+  /** Fails with `conflict` if the pod has changed since it was read. */
+  async setFinalizers({ metadata = {} }: V1Pod, finalizers: readonly string[]): Promise<void> {
+    const { name = '', resourceVersion } = metadata;
+    const body = [
+      { op: 'replace', path: '/metadata/resourceVersion', value: resourceVersion },
+      { op: 'add', path: '/metadata/finalizers', value: finalizers },
+    ];
+    await call(`patch pod ${name}`, () =>
+      this.#core.patchNamespacedPod({ namespace: this.namespace, name, body }),
+    );
+  }
+
+  /** Deletes exactly this pod, and never a later one with the same name. */
+  async deletePod({ metadata = {} }: V1Pod, gracePeriodSeconds?: number): Promise<void> {
+    const { name = '', uid = '' } = metadata;
+    const body = { preconditions: { uid }, ...(gracePeriodSeconds !== undefined && { gracePeriodSeconds }) };
+    const request = { namespace: this.namespace, name, body };
+    await ifFound(call(`delete pod ${name}`, () => this.#core.deleteNamespacedPod(request)));
+  }
+
+  /** Whether our credentials allow a verb on a resource, such as `pods` or `pods/exec`. */
+  async isAllowed(verb: string, path: string): Promise<boolean> {
+    const [resource = '', subresource = ''] = path.split('/');
+    const group = resource === 'statefulsets' ? 'apps' : '';
+    const resourceAttributes = { namespace: this.namespace, verb, group, resource, subresource };
+    const review = await call('review access', () =>
+      this.#config
+        .makeApiClient(AuthorizationV1Api)
+        .createSelfSubjectAccessReview({ body: { spec: { resourceAttributes } } }),
+    );
+    return review.status?.allowed === true;
+  }
+
+  async exec(pod: string, container: string, command: string[]): Promise<Outcome> {
+    const [stdout, stderr] = [new Collector(), new Collector()];
+    let status: V1Status | undefined;
+    const onStatus = (reported: V1Status) => {
+      status = reported;
+    };
+    const channel: Channel = await call(`exec in pod ${pod}`, () =>
+      new Exec(this.#config).exec(
+        this.namespace,
+        pod,
+        container,
+        command,
+        stdout,
+        stderr,
+        null,
+        false,
+        onStatus,
+      ),
+    );
+    const timer = setTimeout(() => channel.terminate(), COMMAND_TIMEOUT_MS);
+    await new Promise<void>((resolve) => channel.on('close', resolve));
+    clearTimeout(timer);
+    return {
+      code: exitCode(status),
+      stdout: stdout.text(),
+      stderr: stderr.text() || (status?.message ?? ''),
+    };
+  }
+
+  /** Connects a stream to a port of a pod. The kubelet writes to `errors` if nothing listens there. */
+  forward(pod: string, port: number, stream: Duplex, errors: Writable): Promise<Channel> {
+    return call(`port-forward to pod ${pod}`, async () => {
+      const forward = new PortForward(this.#config);
+      return (await forward.portForward(this.namespace, pod, [port], stream, errors, stream)) as Channel;
+    });
+  }
+}
+
+function loadConfig({ kubeconfig, context }: KubernetesTarget): KubeConfig {
+  const config = new KubeConfig();
+  const invalid = (problem: string) =>
+    new DrError('E_CONFIG', {
+      message: `${problem} Kubernetes was not contacted.`,
+      hint: 'Set KUBECONFIG, or check `kubeconfig` and `context` under `processControl`.',
+    });
+  try {
+    if (kubeconfig === undefined) config.loadFromDefault();
+    else config.loadFromFile(kubeconfig);
+  } catch {
+    // The parser's error is not shown, because it quotes lines that may hold credentials.
+    throw invalid(`Cannot read the kubeconfig${kubeconfig === undefined ? '' : ` ${kubeconfig}`}.`);
+  }
+  // Without any configuration, the client invents a context for localhost:8080.
+  if (config.getCurrentContext() === 'loaded-context') throw invalid('No kubeconfig was found.');
+  // A pod has only its own cluster, so the same configuration file works there and on a workstation.
+  if (context !== undefined && config.getCurrentContext() !== 'inClusterContext')
+    config.setCurrentContext(context);
+  if (config.getCurrentCluster() === null)
+    throw invalid(`The kubeconfig has no usable context "${config.getCurrentContext() ?? ''}".`);
+  return config;
+}
+
+async function call<T>(what: string, request: () => Promise<T>): Promise<T> {
+  let timer: NodeJS.Timeout | undefined;
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error('the request timed out')), REQUEST_TIMEOUT_MS);
+  });
+  try {
+    return await Promise.race([request(), timeout]);
+  } catch (error) {
+    throw translate(what, error);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The cause is not attached, because a WebSocket's error refers to its request, which holds the credentials. */
+function translate(what: string, error: unknown): PortError {
+  if (error instanceof DrError)
+    return new PortError('denied', { subject: what, message: `${error.message} ${error.hint}` });
+  const reason = error instanceof ApiException ? statusMessage(error) : String((error as Error).message);
+  const status =
+    error instanceof ApiException ? error.code : Number(/server response: (\d+)/.exec(reason)?.[1]);
+  // An API server that is down says nothing about the pods, so it is never reported as an unreachable machine.
+  return new PortError(FAILURES[status] ?? 'outcomeUnknown', { subject: what, message: reason });
+}
+
+function statusMessage({ code, body }: ApiException<unknown>): string {
+  try {
+    return ((typeof body === 'string' ? JSON.parse(body) : body) as V1Status).message ?? `HTTP ${code}`;
+  } catch {
+    return `HTTP ${code}`;
+  }
+}
+
+async function ifFound<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (error) {
+    if (isPortError(error, 'notFound')) return undefined;
+    throw error;
+  }
+}
+
+/** Returns `null` if the connection broke before the command ended. */
+function exitCode(status: V1Status | undefined): number | null {
+  if (status === undefined) return null;
+  if (status.status === 'Success') return 0;
+  return Number(status.details?.causes?.find(({ reason }) => reason === 'ExitCode')?.message) || 1;
+}
+
+class Collector extends Writable {
+  readonly #chunks: Buffer[] = [];
+
+  override _write(chunk: Buffer, _: BufferEncoding, done: () => void): void {
+    this.#chunks.push(chunk);
+    done();
+  }
+
+  text(): string {
+    return Buffer.concat(this.#chunks).toString();
+  }
+}

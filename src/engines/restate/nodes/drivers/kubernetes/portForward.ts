@@ -1,0 +1,106 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, isIP, type Server, type Socket } from 'node:net';
+import { Writable } from 'node:stream';
+import type { V1Pod } from '@kubernetes/client-node';
+import { hostName } from '../../../../../config/restateAddresses.ts';
+import { DrError, isPortError } from '../../../../../core/errors.ts';
+import type { Clock } from '../../../../../system/ports.ts';
+import type { NodeLocation } from '../../../cluster.ts';
+import type { KubernetesApi } from './api.ts';
+import { findPodAt, podName } from './pods.ts';
+
+/** A pod gets a new IP address whenever it is recreated, so a listing is used only briefly. */
+const LISTING_MS = 2_000;
+
+/**
+ * Reaches the nodes through the API server. Each port of a pod gets one listener on loopback, and each connection gets
+ * its own stream, so a forward keeps working when the pod is recreated.
+ */
+export class PortForwards {
+  readonly #api: KubernetesApi;
+  readonly #nodes: readonly NodeLocation[];
+  readonly #clock: Clock;
+  readonly #servers = new Map<string, Promise<Server>>();
+  readonly #sockets = new Set<Socket>();
+  #listing: { readonly at: number; readonly pods: Promise<V1Pod[]> } | undefined;
+  #isPermitted = false;
+
+  constructor(api: KubernetesApi, nodes: readonly NodeLocation[], clock: Clock) {
+    this.#api = api;
+    this.#nodes = nodes;
+    this.#clock = clock;
+  }
+
+  /** An `AddressResolver`. It leaves alone an address that belongs to no pod of the namespace. */
+  async resolve(advertised: string): Promise<string | undefined> {
+    const host = hostName(advertised);
+    if (host === undefined) return undefined;
+    await this.#assertPermitted();
+    const pod = await this.#findPod(host);
+    if (pod === undefined) return undefined;
+    const { protocol, port } = new URL(advertised);
+    const server = await this.#listener(pod, Number(port || (protocol === 'https:' ? 443 : 80)));
+    return `${protocol}//127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
+  async close(): Promise<void> {
+    for (const server of this.#servers.values()) (await server).close();
+    this.#servers.clear();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Without this check, a missing permission would look like a cluster whose nodes are all down. */
+  async #assertPermitted(): Promise<void> {
+    this.#isPermitted ||= await this.#api.isAllowed('get', 'pods/portforward').catch((error: unknown) => {
+      if (isPortError(error, 'denied')) return false;
+      throw error;
+    });
+    if (this.#isPermitted) return;
+    throw new DrError('E_CONFIG', {
+      message: `Kubernetes does not let these credentials forward ports in namespace ${this.#api.namespace}. No node was contacted.`,
+      hint: 'Log in again, or grant `get` and `create` on `pods/portforward`.',
+    });
+  }
+
+  async #findPod(host: string): Promise<string | undefined> {
+    const configured = this.#nodes.find(({ address }) => hostName(address) === host);
+    if (configured !== undefined && isIP(host) === 0) return podName(configured);
+    if (this.#listing === undefined || this.#clock.now() > this.#listing.at + LISTING_MS)
+      this.#listing = { at: this.#clock.now(), pods: this.#api.pods() };
+    const pods = await this.#listing.pods;
+    // A configured IP address stands for its node, whose pod may have been recreated with another one since.
+    const own = configured && pods.find(({ metadata }) => metadata?.name === podName(configured));
+    return (own ?? findPodAt(pods, host))?.metadata?.name;
+  }
+
+  #listener(pod: string, port: number): Promise<Server> {
+    const key = `${pod}:${port}`;
+    const server = this.#servers.get(key) ?? this.#listen(pod, port);
+    this.#servers.set(key, server);
+    return server;
+  }
+
+  async #listen(pod: string, port: number): Promise<Server> {
+    const server = createServer({ noDelay: true }, (socket) => {
+      this.#sockets.add(socket);
+      socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket));
+      // The client sees a closed connection, and reports the node as unreachable.
+      this.#connect(socket, pod, port).catch(() => socket.destroy());
+    });
+    await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+    return server;
+  }
+
+  async #connect(socket: Socket, pod: string, port: number): Promise<void> {
+    const errors = new Writable({
+      write(chunk: Buffer, _, done) {
+        if (chunk.length > 0) socket.destroy();
+        done();
+      },
+    });
+    const channel = await this.#api.forward(pod, port, socket, errors);
+    channel.on('close', () => socket.end());
+    if (socket.destroyed) channel.terminate();
+    else socket.once('close', () => channel.terminate());
+  }
+}

@@ -1,0 +1,190 @@
+import { cp, mkdir, realpath, rename, rm } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { DrError, PortError } from '../../../core/errors.ts';
+import { exists, syncDirectory } from '../../../system/durableFile.ts';
+import type { Clock } from '../../../system/ports.ts';
+import {
+  endProcess,
+  isProgram,
+  processIn,
+  processState,
+  programInPath,
+  startInBackground,
+} from '../../../system/processes.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type { NodeControl, NodeLocation } from '../cluster.ts';
+import { readMarker } from '../observe/marker.ts';
+import { listOrEmpty, listPartitionStores, nodeDirectory, ownDirectory } from './dataLayout.ts';
+import { connectTo, findLockHolder } from './localEvidence.ts';
+
+/** The subdirectory that holds a node's part of the built-in metadata store. */
+export const METADATA_DIRECTORY = 'replicated-metadata-server';
+const STARTING = { forMs: 60_000, everyMs: 20 };
+const GRACE_MS = 15_000;
+
+interface LocalNode extends NodeLocation {
+  readonly configFile?: string;
+}
+
+interface LocalControlOptions {
+  /** Holds a `<name>.json` for each node, which identifies the process that was started last. */
+  readonly runDir: string;
+  readonly clock: Clock;
+}
+
+/** Controls nodes that are processes on this machine, each started with its own Restate configuration file. */
+export class LocalNodeControl implements NodeControl {
+  readonly controlledBy = 'tool';
+  readonly locations: readonly LocalNode[];
+  readonly #options: LocalControlOptions;
+
+  constructor(locations: readonly LocalNode[], options: LocalControlOptions) {
+    this.locations = locations;
+    this.#options = options;
+  }
+
+  async stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void> {
+    const identity = await processIn(this.#file(node));
+    // A node that has lost its metadata store waits for the store before it exits.
+    const graceMs = how === 'in order' ? GRACE_MS : 0;
+    if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
+    await rm(this.#file(node), { force: true });
+    const holder = node.dataDir && (await findLockHolder(ownDirectory(node.dataDir, node.name)));
+    if (typeof holder === 'number')
+      throw new PortError('unavailable', {
+        subject: `restate ${node.name}`,
+        message: `process ${holder}, which vlog-dr did not start, uses the node's directory. Stop that process first`,
+      });
+  }
+
+  /**
+   *   1. Copy the directory, and give the copy its final name only when it is complete.
+   *   2. Delete the original. A crash in between leaves a complete copy, and the next run resumes at this step.
+   */
+  async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
+    const metadata = join(await nodeDirectory(dataDirOf(node), node.name), METADATA_DIRECTORY);
+    const aside = `${metadata}.${runId}.old`;
+    if (!(await exists(metadata))) return aside;
+    if (!(await exists(aside))) {
+      await rm(`${aside}.part`, { recursive: true, force: true });
+      await cp(metadata, `${aside}.part`, { recursive: true });
+      await rename(`${aside}.part`, aside);
+      await syncDirectory(dirname(aside));
+    }
+    await rm(metadata, { recursive: true });
+    await syncDirectory(dirname(metadata));
+    return aside;
+  }
+
+  async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
+    const nodeDir = await nodeDirectory(dataDirOf(node), node.name);
+    for (const store of await listPartitionStores(nodeDir)) {
+      const aside = `${store}.${runId}.old`;
+      if (!(await exists(aside))) await rename(store, aside);
+    }
+    await syncDirectory(nodeDir);
+  }
+
+  async setDataAside(node: NodeLocation, runId: string): Promise<void> {
+    const nodeDir = ownDirectory(dataDirOf(node), node.name);
+    const names = (await listOrEmpty(nodeDir)).filter(
+      (name) => !name.endsWith('.old') && name !== 'lost+found',
+    );
+    if (names.length === 0) return;
+    const aside = join(nodeDir, `data.${runId}.old`);
+    await mkdir(aside, { recursive: true });
+    for (const name of names) await rename(join(nodeDir, name), join(aside, name));
+    await syncDirectory(aside);
+    await syncDirectory(nodeDir);
+  }
+
+  async start(node: NodeLocation): Promise<void> {
+    if ((await processState(await processIn(this.#file(node)))) === 'gone') await this.#spawn(node);
+    if (
+      await pollUntil(
+        this.#options.clock,
+        STARTING,
+        async () => (await connectTo(node.address)) === 'accepted',
+      )
+    )
+      return;
+    throw new PortError('unavailable', {
+      subject: `restate ${node.name}`,
+      message: `the node was started but is not listening; see its output in ${this.#output(node)}`,
+    });
+  }
+
+  marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
+    return readMarker(dataDir, nodeName);
+  }
+
+  async #spawn(node: NodeLocation): Promise<void> {
+    const configFile = this.locations.find(({ name }) => name === node.name)?.configFile;
+    if (configFile === undefined)
+      throw new DrError('E_CONFIG', {
+        message: `No configuration file is set for Restate node ${node.name}. The node was not started.`,
+        hint: 'Add `configFile` to its entry in `nodes`.',
+      });
+    await mkdir(this.#options.runDir, { recursive: true });
+    const files = { file: this.#file(node), output: this.#output(node) };
+    await startInBackground(await serverProgram(), ['-c', configFile, '--no-logo'], files);
+  }
+
+  #file({ name }: NodeLocation): string {
+    return join(this.#options.runDir, `${name}.json`);
+  }
+
+  #output({ name }: NodeLocation): string {
+    return join(this.#options.runDir, `${name}.output.txt`);
+  }
+}
+
+function dataDirOf({ name, dataDir }: NodeLocation): string {
+  if (dataDir !== undefined) return dataDir;
+  throw new DrError('E_CONFIG', {
+    message: `No data directory is configured for Restate node ${name}. The node was not changed.`,
+    hint: 'Add `dataDir` to its entry in `nodes`.',
+  });
+}
+
+/**
+ * Finds `restate-server`: in `VLOG_DR_RESTATE_SERVER`, then in an npm package beside vlog-dr or in the current project,
+ * then in PATH. A package's binary is used directly, because stopping its launcher would leave the server running.
+ * Throws `E_PROGRAM_MISSING`.
+ */
+export async function serverProgram(): Promise<string> {
+  const { VLOG_DR_RESTATE_SERVER: wanted } = process.env;
+  if (wanted !== undefined) return wanted;
+  for (const from of [import.meta.url, join(process.cwd(), 'package.json')]) {
+    const packaged = await packagedProgram(from);
+    if (packaged !== undefined) return packaged;
+  }
+  const found = await programInPath(NAME);
+  if (found !== undefined) return await withoutLauncher(found);
+  throw new DrError('E_PROGRAM_MISSING', {
+    message: 'Cannot find `restate-server`. Nothing was started.',
+    hint: 'Install it: `npm install @restatedev/restate-server`, or put the binary into PATH.',
+  });
+}
+
+const NAME = 'restate-server';
+
+/** If `program` is the launcher of the npm package, returns the binary that it would start. */
+export async function withoutLauncher(program: string): Promise<string> {
+  const file = await realpath(program);
+  return (/\.[cm]?js$/.test(file) ? await packagedProgram(file) : undefined) ?? program;
+}
+
+async function packagedProgram(from: string): Promise<string | undefined> {
+  const require = createRequire(from);
+  try {
+    const manifest = require.resolve(
+      `@restatedev/restate-server-${process.platform}-${process.arch}/package.json`,
+    );
+    const program = join(dirname(manifest), 'bin', NAME);
+    return (await isProgram(program)) ? program : undefined;
+  } catch {
+    return undefined;
+  }
+}

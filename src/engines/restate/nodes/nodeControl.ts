@@ -1,0 +1,56 @@
+import { z } from 'zod';
+import { DrError } from '../../../core/errors.ts';
+import type { NodeEvidence, NodeIdent } from '../../../core/restate/evidence.ts';
+import { sameAddress } from '../../../core/restate/setEvidence.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type { NodeControl, NodeLocation } from '../cluster.ts';
+import type { RestateContext } from '../observe/observe.ts';
+
+/** Finds the location of a node that must be stopped and started. */
+export function locateNode(locations: readonly NodeLocation[], name: string): NodeLocation {
+  const node = locations.find((one) => one.name === name);
+  if (node !== undefined) return node;
+  throw new DrError('E_CONFIG', {
+    message: `Node ${name} must be restarted, but the configuration does not list it. The node was not changed.`,
+    hint: 'Add it to `nodes`, with its name, address and dataDir, and plan again.',
+  });
+}
+
+export async function restartNode(processControl: NodeControl, name: string): Promise<void> {
+  const node = locateNode(processControl.locations, name);
+  await processControl.stop(node, 'in order');
+  await processControl.start(node);
+}
+
+/** Nodes poll for metadata every ten seconds, and open their stores before they answer. */
+const JOINING = { forMs: 120_000, everyMs: 100 };
+
+/** Polls the nodes until `isDone` accepts their answers or the time is up, and returns the last answers. */
+export function pollNodes(
+  { deps, clock }: RestateContext,
+  isDone: (nodes: readonly NodeEvidence[]) => boolean,
+): Promise<readonly NodeEvidence[]> {
+  return pollUntil(clock, JOINING, () => deps.cluster.observe(), isDone);
+}
+
+/** The identity reported by the node at `address`; `undefined` if it did not answer. */
+export function identAt(nodes: readonly NodeEvidence[], address: string): NodeIdent | undefined {
+  const answer = nodes.find((node) => sameAddress(node.address, address))?.answer;
+  return answer?.kind === 'answered' ? answer.ident : undefined;
+}
+
+/** Waits until each expected node has joined and `isCurrent` accepts its register versions. Returns the names of those that did not. */
+export async function awaitNodesJoined(
+  context: RestateContext,
+  expected: readonly NodeLocation[],
+  isCurrent: (versions: NodeIdent['versions']) => boolean,
+): Promise<string[]> {
+  const findMissing = (nodes: readonly NodeEvidence[]) =>
+    expected.flatMap(({ name, address }) => {
+      const ident = identAt(nodes, address);
+      return ident?.node !== undefined && isCurrent(ident.versions) ? [] : [name];
+    });
+  return findMissing(await pollNodes(context, (nodes) => findMissing(nodes).length === 0));
+}
+
+export const missingStepSchema = z.array(z.string());

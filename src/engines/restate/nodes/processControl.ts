@@ -1,0 +1,117 @@
+import { join } from 'node:path';
+import type { ProcessControl } from '../../../config/config.ts';
+import { shellText } from '../../../core/commandLine.ts';
+import { PortError } from '../../../core/errors.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type { NodeControl, NodeLocation } from '../cluster.ts';
+import { readMarker } from '../observe/marker.ts';
+import type { NodeWatch } from '../observe/nodeWatch.ts';
+import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayout.ts';
+import { METADATA_DIRECTORY } from './local.ts';
+import { commandsFor, defaultDataDir, type NodeCommands } from './printedCommands.ts';
+
+/** An operator needs time to read the instructions and reach the hosts. */
+const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
+
+/**
+ * Controls nodes that this tool cannot stop or start itself. It prints the exact commands for each node, and continues
+ * when it observes their effect at the node's address.
+ */
+export class OperatorNodeControl implements NodeControl {
+  readonly controlledBy = 'operator';
+  readonly locations: readonly NodeLocation[];
+  readonly #control: ProcessControl;
+  readonly #clock: Clock;
+  readonly #reporter: Reporter;
+  readonly #watch: NodeWatch;
+
+  constructor(
+    locations: readonly NodeLocation[],
+    context: {
+      readonly processControl: ProcessControl;
+      readonly clock: Clock;
+      readonly reporter: Reporter;
+      readonly watch: NodeWatch;
+    },
+  ) {
+    this.locations = locations;
+    this.#control = context.processControl;
+    this.#clock = context.clock;
+    this.#reporter = context.reporter;
+    this.#watch = context.watch;
+  }
+
+  async stop(node: NodeLocation): Promise<void> {
+    await this.#watch.ensureStopped(node, () =>
+      this.#report(node, ({ stop }) => ['# stop the node and prevent it from restarting:', ...stop]),
+    );
+  }
+
+  async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
+    const aside = `${METADATA_DIRECTORY}.${runId}.old`;
+    const script = `{ [ ! -e ${METADATA_DIRECTORY} ] || [ -e ${aside} ] || mv ${METADATA_DIRECTORY} ${aside}; }`;
+    return join(this.#setAside(node, script, 'its copy of the metadata store'), aside);
+  }
+
+  async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
+    const move = `[ ! -e "$d" ] || [ -e "$d.${runId}.old" ] || mv "$d" "$d.${runId}.old" || exit`;
+    // Use `sh`, which keeps a pattern that matches nothing. zsh would fail on it.
+    const loop = `for d in ${PARTITION_STORE_PATTERNS}; do case "$d" in *.old) ;; *) ${move};; esac; done`;
+    this.#setAside(node, shellText(['sh', '-c', loop]), 'its partition state');
+  }
+
+  async setDataAside(node: NodeLocation, runId: string): Promise<void> {
+    const [aside, partial] = [`data.${runId}.old`, `data.${runId}.partial.old`];
+    const move = `[ ! -e "$d" ] || mv "$d" ${partial}/ || exit`;
+    const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
+    // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's data.
+    this.#setAside(
+      node,
+      shellText([
+        'sh',
+        '-c',
+        `[ ! -e ${aside} ] || exit 0; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`,
+      ]),
+      'all its old data',
+    );
+  }
+
+  async start(node: NodeLocation): Promise<void> {
+    if (await this.#watch.answers(node)) return;
+    this.#report(node, ({ start }) => ['# start the node again with the same settings:', ...start]);
+    await this.#awaitStart(node);
+  }
+
+  marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
+    return readMarker(dataDir, nodeName);
+  }
+
+  /**
+   * Prints a script that is idempotent, and that fails visibly if the node's directory does not exist. A node that
+   * lacks the part, such as the metadata of a node that uses etcd, has nothing to move. Returns the node's own
+   * directory.
+   */
+  #setAside(node: NodeLocation, script: string, what: string): string {
+    const dataDir = node.dataDir ?? defaultDataDir(this.#control, node.name);
+    const own = ownDirectory(dataDir, node.name);
+    this.#report(node, ({ offline }) => [
+      `# while the node is stopped, move ${what} aside:`,
+      ...offline(`(cd ${shellText([own])} && ${script})`),
+    ]);
+    return own;
+  }
+
+  async #awaitStart(node: NodeLocation): Promise<void> {
+    if (await pollUntil(this.#clock, PATIENCE, () => this.#watch.answers(node))) return;
+    throw new PortError('unavailable', {
+      subject: `restate ${node.name}`,
+      message: `waited an hour for the node to be started, but it does not answer at ${node.address}`,
+    });
+  }
+
+  #report(node: NodeLocation, lines: (commands: NodeCommands) => readonly string[]): void {
+    const commands = commandsFor(this.#control, node);
+    this.#reporter.note([`${commands.where} (${node.address}):`, ...lines(commands)].join('\n    '));
+  }
+}

@@ -1,0 +1,129 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
+import { open, readFile, stat, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { pathToFileURL } from 'node:url';
+import { PortError } from '../../../core/errors.ts';
+import { openFileRepository } from '../../../repository/backends/file.ts';
+import { isRepositoryKey, type Repository } from '../../../repository/repository.ts';
+import { freePorts } from '../../../system/network.ts';
+import type { Clock } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import type { RestateCluster } from '../cluster.ts';
+import { restateClusterAt } from '../connect.ts';
+import { serverProgram } from './local.ts';
+
+/** An empty Restate node on loopback, with a snapshot destination of its own. */
+export interface ThrowAwayRestate {
+  readonly address: string;
+  readonly adminUrl: string;
+  readonly cluster: RestateCluster;
+  readonly destination: Repository;
+}
+
+interface Launch {
+  /** An empty directory, which the caller deletes. */
+  readonly dir: string;
+  readonly clusterName: string;
+  readonly clock: Clock;
+  readonly defer: (cleanUp: () => Promise<void>) => void;
+}
+
+const BUCKET = 'snapshots';
+const STARTING = { forMs: 60_000, everyMs: 100 };
+const REQUEST_MS = 30_000;
+
+/**
+ * The node inherits no environment, because `RESTATE_*` and `AWS_*` variables could point it at the production metadata
+ * store or bucket. It has no ingress.
+ */
+export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRestate> {
+  const { dir, clock, defer } = launch;
+  const program = await serverProgram();
+  const destination = await openFileRepository(pathToFileURL(join(dir, BUCKET)).href);
+  const endpoint = await serveReadOnly(launch);
+  const [port = 0, adminPort = 0] = await freePorts(2);
+  const [configFile, outputFile] = [join(dir, 'restate.toml'), join(dir, 'output.txt')];
+  await writeFile(configFile, formatConfig(launch, { port, adminPort, endpoint }));
+  const output = await open(outputFile, 'a');
+  const child = spawn(program, ['-c', configFile, '--no-logo'], {
+    cwd: dir,
+    env: { HOME: dir, TMPDIR: dir, AWS_EC2_METADATA_DISABLED: 'true', DO_NOT_TRACK: 'true' },
+    stdio: ['ignore', output.fd, output.fd],
+  });
+  await once(child, 'spawn').finally(() => output.close());
+  const exited = once(child, 'exit');
+  defer(async () => {
+    child.kill('SIGKILL');
+    await exited;
+  });
+  const address = `http://127.0.0.1:${port}`;
+  const cluster = restateClusterAt(address, REQUEST_MS);
+  defer(() => cluster.close());
+  const isUp = async (): Promise<boolean> => (await cluster.observeNode(address)).answer.kind === 'answered';
+  if (await pollUntil(clock, STARTING, isUp, (up) => up || child.exitCode !== null))
+    return { address, adminUrl: `http://127.0.0.1:${adminPort}`, cluster, destination };
+  const said = (await readFile(outputFile, 'utf8')).trim().split('\n').at(-1);
+  throw new PortError('unavailable', {
+    subject: 'the temporary Restate node',
+    message: `it did not start: ${said}`,
+  });
+}
+
+/** Restate refuses `file://` for snapshots, so the directory is served as a bucket that supports only downloads. */
+async function serveReadOnly({ dir, defer, clock }: Launch): Promise<string> {
+  const server = createServer(async (request, response) => {
+    const key = (request.url ?? '').replace(/^\/|\?.*$/g, '');
+    const isAllowed = request.method === 'GET' && key.startsWith(`${BUCKET}/`) && isRepositoryKey(key);
+    const file = isAllowed ? await stat(join(dir, key)).catch(() => undefined) : undefined;
+    if (file?.isFile() !== true) return void response.writeHead(isAllowed ? 404 : 403).end();
+    const modified = new Date(clock.now()).toUTCString();
+    response.writeHead(200, {
+      'content-length': file.size,
+      etag: `"${file.size}"`,
+      'last-modified': modified,
+    });
+    // Errors can be ignored, because the node retries a failed download.
+    await pipeline(createReadStream(join(dir, key)), response).catch(() => response.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  defer(async () => {
+    server.closeAllConnections();
+    await once(server.close(), 'close');
+  });
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+function formatConfig(
+  { dir, clusterName }: Launch,
+  { port, adminPort, endpoint }: { port: number; adminPort: number; endpoint: string },
+): string {
+  const listen = (at: number): string =>
+    `bind-address = "127.0.0.1:${at}"\nadvertised-address = "http://127.0.0.1:${at}/"`;
+  return `roles = ["admin", "worker", "log-server", "metadata-server"]
+cluster-name = ${JSON.stringify(clusterName)}
+node-name = "test-restore"
+auto-provision = false
+base-dir = ${JSON.stringify(join(dir, 'data'))}
+listen-mode = "tcp"
+disable-telemetry = true
+rocksdb-total-memory-size = "512 MiB"
+${listen(port)}
+[metadata-client]
+type = "replicated"
+addresses = ["http://127.0.0.1:${port}/"]
+[admin]
+${listen(adminPort)}
+[worker.snapshots]
+destination = "s3://${BUCKET}"
+aws-region = "us-east-1"
+aws-endpoint-url = "${endpoint}"
+aws-allow-http = true
+aws-access-key-id = "unused"
+aws-secret-access-key = "unused"
+`;
+}

@@ -1,0 +1,213 @@
+import type { Span } from '../../../core/archive.ts';
+import { largest, smallest } from '../../../core/compare.ts';
+import { isPortError } from '../../../core/errors.ts';
+import { withoutLost } from '../../../core/restate/giveUp.ts';
+import { type Cut, LossScan, type MeasuredLoss, type ScannedRecord } from '../../../core/restate/lossScan.ts';
+import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
+import type { RebuiltLog } from '../../../core/restate/rebuiltLog.ts';
+import type { StoredRecord } from '../../../core/restate/records.ts';
+import type { SetEvidence } from '../../../core/restate/setEvidence.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { type Loglet, PARTITIONS, type PartitionTable } from '../../../core/restate/values.ts';
+import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { type FoundTails, findArchivedTails } from '../archive/archivedTails.ts';
+import type { RecordAccess, RestateCluster } from '../cluster.ts';
+import { decodeRecord } from '../format/envelope.ts';
+
+/** Bounds the time and the memory that a plan takes. The logs share it equally, and each log's newest records are read first. */
+const MAX_RECORDS = 250_000;
+const MIN_RECORDS_PER_LOG = 5_000;
+const CHUNK = 2_000n;
+const ARCHIVE_CHUNK = 20_000n;
+const LOGS_AT_A_TIME = 4;
+
+export interface ScanInput {
+  readonly records: RecordAccess;
+  readonly stored: SetEvidence['stored'];
+  readonly partitions: PartitionTable['partitions'];
+  /** All logs, as they were before any was shortened. */
+  readonly logs: readonly RebuiltLog[];
+  /** The first LSN that is given up, for each log that is shortened. */
+  readonly ends: ReadonlyMap<number, bigint>;
+  /** The records before those ends that come from the archive. */
+  readonly archived?: FoundTails;
+}
+
+export interface LossReport {
+  readonly losses: ReadonlyMap<number, MeasuredLoss>;
+  /** Why some log-servers could not be read. */
+  readonly failures: readonly string[];
+  readonly archived?: FoundTails;
+}
+
+/** Returns `undefined` if no log is shortened, or if the nodes have not joined a cluster and so serve no records. */
+export async function observeLoss(
+  cluster: RestateCluster,
+  evidence: SetEvidence,
+  { archive, isInspection }: { readonly archive: RecordArchive | undefined; readonly isInspection: boolean },
+): Promise<LossReport | undefined> {
+  const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions;
+  if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
+    return undefined;
+  const rebuilt = rebuildSet(evidence);
+  const ends = new Map(
+    withoutLost(rebuilt, evidence).logs.flatMap((log) =>
+      rebuilt.logs.includes(log) ? [] : log.lost.map(({ from }) => [log.logId, from] as const),
+    ),
+  );
+  if (ends.size === 0) return undefined;
+  const found = { records: cluster.records, stored: evidence.stored, logs: rebuilt.logs, ends };
+  const archived = archive
+    ? await findArchivedTails({ ...found, archive })
+    : { tails: new Map(), problems: [] };
+  // An inspection writes no fillers, so it needs only the ends of the logs.
+  if (isInspection) return { losses: new Map(), failures: [], archived };
+  for (const [logId, { to }] of archived.tails) ends.set(logId, to);
+  return { ...(await measureLoss({ ...found, partitions, archived })), archived };
+}
+
+/** Reads the records that survive around the cuts. Changes nothing. */
+export async function measureLoss(input: ScanInput): Promise<LossReport> {
+  const { logs, ends } = input;
+  const reader = new BackwardReader(input);
+  const cuts = logs.flatMap((log): (Cut & { readonly log: RebuiltLog })[] => {
+    const end = ends.get(log.logId);
+    return end === undefined
+      ? []
+      : [{ log, logId: log.logId, end, lostRecords: largest(knownTail(log) - end, 0n) }];
+  });
+  const scan = new LossScan(input.partitions, cuts);
+  await TaskPool.each(cuts, LOGS_AT_A_TIME, async ({ log, end }) => {
+    let isComplete = true;
+    for await (const item of reader.read(log, end)) {
+      if (!('content' in item)) isComplete = false;
+      else if (scan.addRetained(log.logId, item)) return;
+    }
+    if (isComplete) scan.markNothingSent(log.logId);
+  });
+  const { horizon } = scan;
+  await TaskPool.each(logs, LOGS_AT_A_TIME, async (log) => {
+    for await (const item of reader.read(log, largest(knownTail(log), ends.get(log.logId) ?? 0n))) {
+      if (!('content' in item)) {
+        scan.addGap(log.logId, item.gapFrom);
+        if (item.isUnread) scan.markUnread();
+      } else if (item.createdAt < horizon) return;
+      else scan.add(log.logId, item);
+    }
+  });
+  return { losses: scan.result(), failures: [...reader.failures.values()] };
+}
+
+/** One past the highest LSN that the chain or any surviving log-server knows. */
+function knownTail({ segments }: RebuiltLog): bigint {
+  const last = segments.at(-1);
+  if (last === undefined) return 1n;
+  return (
+    last.segment.base + largest(last.observed?.highestLocal ?? 1n, last.observed?.bounds.told ?? 1n) - 1n
+  );
+}
+
+/**
+ * Records that were not returned, from `gapFrom` up to the previous item. If `isUnread` is set, they may survive but
+ * were not read.
+ */
+interface Gap {
+  readonly gapFrom: bigint;
+  readonly isUnread: boolean;
+}
+
+type RawRecord = Pick<StoredRecord, 'createdAt' | 'body'> & { readonly lsn: bigint };
+
+/** Reads a log from newest to oldest, merging what each surviving log-server holds. */
+class BackwardReader {
+  /** Keyed by address. A log-server that failed once is not asked again. */
+  readonly failures = new Map<string, string>();
+  readonly #input: ScanInput;
+
+  constructor(input: ScanInput) {
+    this.#input = input;
+  }
+
+  async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<ScannedRecord | Gap> {
+    let expected = tail - 1n;
+    let budget = Math.max(MIN_RECORDS_PER_LOG, Math.floor(MAX_RECORDS / this.#input.logs.length));
+    for await (const { lsn, createdAt, body } of this.#readLog(log, tail)) {
+      if (lsn < expected) yield { gapFrom: lsn + 1n, isUnread: this.failures.size > 0 };
+      const content = decodeRecord(body);
+      yield content === undefined ? { gapFrom: lsn, isUnread: true } : { lsn, createdAt, content };
+      expected = lsn - 1n;
+      budget -= 1;
+      if (budget === 0 && expected > 0n) return yield { gapFrom: 1n, isUnread: true };
+    }
+    if (expected > 0n) yield { gapFrom: 1n, isUnread: this.failures.size > 0 };
+  }
+
+  /** The archive supplies its own range, and the surviving nodes the records before and after it. */
+  async *#readLog(log: RebuiltLog, tail: bigint): AsyncGenerator<RawRecord> {
+    const { reader, tails } = this.#input.archived ?? {};
+    const archived = tails?.get(log.logId);
+    if (reader === undefined || archived === undefined)
+      return yield* this.#readSurviving(log, { from: 1n, to: tail });
+    yield* this.#readSurviving(log, { from: archived.to, to: tail });
+    for (let to = smallest(archived.to, tail); to > archived.from; to -= ARCHIVE_CHUNK) {
+      const found: RawRecord[] = [];
+      for await (const records of reader.read(log.logId, {
+        from: largest(to - ARCHIVE_CHUNK, archived.from),
+        to,
+      }))
+        for (const { lsn, createdAt, body } of records)
+          found.push({ lsn, createdAt: Number(createdAt / 1_000_000n), body });
+      yield* found.reverse();
+    }
+    yield* this.#readSurviving(log, { from: 1n, to: smallest(archived.from, tail) });
+  }
+
+  async *#readSurviving(log: RebuiltLog, { from, to }: Span): AsyncGenerator<RawRecord> {
+    for (const { segment, end = to } of log.segments.toReversed()) {
+      if (segment.kind !== 'replicated') continue;
+      for await (const { offset, createdAt, body } of this.#readLoglet(segment, smallest(end, to))) {
+        const lsn = segment.base + offset - 1n;
+        if (lsn < from) return;
+        yield { lsn, createdAt, body };
+      }
+    }
+  }
+
+  async *#readLoglet({ logletId, base }: Loglet, end: bigint): AsyncGenerator<StoredRecord> {
+    const holders = [...this.#input.stored].flatMap(([address, copies]) =>
+      copies
+        .filter((copy) => copy.logletId === logletId && copy.localTail > 1n)
+        .map((copy) => ({ address, ...copy })),
+    );
+    if (holders.length === 0) return;
+    const first = holders.map(({ trimPoint }) => trimPoint + 1n).reduce(smallest);
+    const last = smallest(end - base, holders.map(({ localTail }) => localTail - 1n).reduce(largest));
+    for (let to = last; to >= first; to -= CHUNK) {
+      const from = largest(to - CHUNK + 1n, first);
+      const found = new Map<bigint, StoredRecord>();
+      for (const { address } of holders) {
+        if (BigInt(found.size) > to - from) break;
+        for (const record of await this.#readRange(address, { logletId, from, to }))
+          found.set(record.offset, record);
+      }
+      yield* [...found.values()].sort((a, b) => Number(b.offset - a.offset));
+    }
+  }
+
+  async #readRange(address: string, range: Parameters<RecordAccess['read']>[1]): Promise<StoredRecord[]> {
+    const records: StoredRecord[] = [];
+    try {
+      for (let { from } = range; from <= range.to && !this.failures.has(address); ) {
+        const batch = await this.#input.records.read(address, { ...range, from });
+        records.push(...batch.records);
+        if (batch.next <= from) break;
+        from = batch.next;
+      }
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      this.failures.set(address, error.message);
+    }
+    return records;
+  }
+}

@@ -1,0 +1,337 @@
+import { omitUndefined } from '../../../core/compare.ts';
+import { attempt, DrError, isPortError } from '../../../core/errors.ts';
+import type { AccessFailure } from '../../../core/evidence.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import type {
+  NodeEvidence,
+  OfflineMarker,
+  PartitionAnswer,
+  StoreKind,
+} from '../../../core/restate/evidence.ts';
+import { identify, type ObservedNode } from '../../../core/restate/nodeTable.ts';
+import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
+import { type SetEvidence, sameAddress } from '../../../core/restate/setEvidence.ts';
+import { EPOCH_PREFIX, type Replication } from '../../../core/restate/values.ts';
+import { judgeAppends } from '../../../core/restate/workingCopies.ts';
+import type { MetaStoreHealth } from '../../../log/metaStore.ts';
+import type { RegisterStore } from '../../../log/registerStore.ts';
+import type { Repository } from '../../../repository/repository.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { errorCodes, tlsFailure } from '../../../system/network.ts';
+import type { Clock } from '../../../system/ports.ts';
+import type { EtcdRemains } from '../../metastore/survivors.ts';
+import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
+import { observeLoss } from './measureLoss.ts';
+import { observeBackups } from './observeBackups.ts';
+import { decodeSet, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
+import { observeLogletsRoutinely } from './routineLoglets.ts';
+
+/** A Restate cluster, and the means to control its nodes. */
+export interface RestateDeps {
+  readonly name: string;
+  readonly fingerprint?: bigint;
+  readonly cluster: RestateCluster;
+  readonly processControl: NodeControl;
+  readonly backups?: SetBackups;
+  /** Restate's own snapshot repository, if the configuration names it. */
+  readonly partitionSnapshots?: Repository;
+}
+
+/** Evidence that the operator supplies, in addition to what the cluster reports. */
+export interface RestateExtra {
+  readonly useRepository: boolean;
+  /** The ids of backups to use in addition to the newest one. */
+  readonly backups: readonly string[];
+  /** Directories of dead nodes. */
+  readonly dataDirs: readonly string[];
+  /** Set by routine checks, which must not log in to the nodes' machines or create helper pods. */
+  readonly skipsRemoteDirectories?: boolean;
+  /** Set by routine checks, which ask the log-servers only for loglets that no query has reported. */
+  readonly limitsLogletRequests?: boolean;
+  /** Set if the plan builds the registers of an inspection, which give up no records. */
+  readonly isInspection?: boolean;
+  readonly stated: {
+    readonly replication?: Replication;
+    readonly features?: readonly string[];
+    readonly partitions?: number;
+    readonly nodes: readonly { readonly name: string; readonly id: number }[];
+    /**
+     * The time of planning, in seconds. Values that no source remembers start at this number, which puts them above
+     * those of every earlier recovery.
+     */
+    readonly plannedAt?: number;
+    /**
+     * If set, the cluster continues without its unreachable nodes. Lists the nodes that were declared lost, by name or
+     * id.
+     */
+    readonly lost?: readonly string[];
+  };
+}
+
+export interface RestateObservation {
+  readonly evidence: SetEvidence;
+  readonly nodes: readonly NodeEvidence[];
+  readonly locations: readonly NodeLocation[];
+  readonly controlledBy: NodeControl['controlledBy'];
+  readonly store: {
+    readonly kind: StoreKind;
+    readonly state: 'serves' | 'empty' | 'lost';
+    readonly detail?: string;
+    /** Present if etcd refused this machine. */
+    readonly accessFailure?: AccessFailure;
+    readonly registers: RegisterSet;
+    readonly health: MetaStoreHealth;
+  };
+  /** Full sentences about evidence that was found but is not used. */
+  readonly damaged: readonly string[];
+  /** Whether the evidence includes backups whose author cannot be verified. */
+  readonly usesUnsigned: boolean;
+}
+
+/** Collects everything that survives of a cluster, from all sources. Changes nothing. */
+export async function observeRestate(
+  deps: RestateDeps,
+  extra: RestateExtra,
+  remains?: EtcdRemains,
+): Promise<RestateObservation> {
+  const { cluster, processControl } = deps;
+  const [nodes, ownStore] = await Promise.all([cluster.observe(), observeStore(cluster)]);
+  const store = remains?.chosen?.contents
+    ? { ...ownStore, registers: remains.chosen.contents.registers }
+    : ownStore;
+  const [partitions, replicas, sequencers, { markers, unreadable }, signsOfLife] = await Promise.all([
+    cluster.partitions(),
+    cluster.replicas(),
+    cluster.sequencers(),
+    extra.skipsRemoteDirectories && processControl.through
+      ? { markers: [], unreadable: [] }
+      : observeMarkers(processControl, extra.dataDirs),
+    cluster.signsOfLife(nodes),
+  ]);
+  const observed = describeNodes({
+    nodes,
+    locations: processControl.locations,
+    markers,
+    stated: extra.stated.nodes,
+  });
+  const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, observed)];
+  const configured = {
+    name: deps.name,
+    ...(deps.fingerprint !== undefined && { fingerprint: deps.fingerprint }),
+  };
+  const marked = markers.map(({ place, marker }) => ({ place, marker }));
+  const liveSets = live.map(({ set }) => set);
+  const { identity } = identify({ configured, sets: liveSets, markers: marked });
+  const backups = await observeBackups(deps, extra, identity?.fingerprint);
+  const all = [...live, ...backups.found.map(({ name, set }) => decodeSet('backup', name, set))];
+  const sets = all.map(({ set }) => set);
+  const stored = extra.limitsLogletRequests
+    ? await observeLogletsRoutinely(cluster, { nodes, sets, inMemory: sequencers ?? [] })
+    : await observeLoglets(cluster, logServersIn(nodes), {
+        known: logletsIn(sets),
+        isWhole: extra.stated.lost !== undefined,
+      });
+  const defaultFeatures = sets.some((set) => set.nodes) ? undefined : await cluster.defaultFeatures();
+  const found: SetEvidence = {
+    configured,
+    sets,
+    markers: marked,
+    observed,
+    stored,
+    signsOfLife,
+    ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures }),
+    stated: extra.stated,
+  };
+  // If nodes are given up, every partition gets a new leader anyway.
+  const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
+  const archive =
+    deps.backups && identity && new RecordArchive(deps.backups.repository, identity.fingerprint);
+  const loss = await observeLoss(cluster, found, { archive, isInspection: extra.isInspection === true });
+  const { tails: archived = new Map(), problems: unarchived = [] } = loss?.archived ?? {};
+  const evidence = {
+    ...found,
+    ...(isAsked && { answers: await observeAnswers(cluster, found) }),
+    ...(loss !== undefined && { losses: loss.losses, archived }),
+  };
+  const unread = (loss?.failures ?? []).map((failure) => `Surviving records could not be read: ${failure}.`);
+  return {
+    evidence,
+    nodes,
+    store,
+    locations: processControl.locations,
+    controlledBy: processControl.controlledBy,
+    damaged: [
+      ...unreadable,
+      ...backups.problems,
+      ...all.flatMap(({ damaged }) => damaged),
+      ...unread,
+      ...unarchived,
+    ],
+    usesUnsigned: backups.found.length + archived.size > 0 && deps.backups?.repository.signed === undefined,
+  };
+}
+
+export const NO_LEADER = 'it has no leader';
+
+/**
+ * Calls each partition as a client would, which makes it write a record. A partition whose log accepts no records is
+ * not called, because the call would only time out and reveal nothing new.
+ */
+async function observeAnswers(
+  cluster: RestateCluster,
+  found: SetEvidence,
+): Promise<ReadonlyMap<number, PartitionAnswer>> {
+  const { logs, nodes } = rebuildSet(found);
+  const taking = new Set(
+    logs.filter((log) => judgeAppends(log, nodes, found) !== 'no').map(({ logId }) => logId),
+  );
+  // A node may be a working leader even though the node that routes calls has not heard of it.
+  const led = new Set((found.replicas ?? []).flatMap((one) => (one.leads ? [one.partitionId] : [])));
+  const asked = (found.partitions ?? []).map(async ({ partitionId, leader }) => {
+    const answer: PartitionAnswer =
+      leader === undefined && !led.has(partitionId)
+        ? { state: 'no', detail: NO_LEADER }
+        : taking.has(partitionId)
+          ? await cluster.answers(partitionId)
+          : { state: 'no', detail: 'its log does not accept records' };
+    return [partitionId, answer] as const;
+  });
+  return new Map(await Promise.all(asked));
+}
+
+export function detectStoreKind({ description: { kind } }: RegisterStore): StoreKind {
+  return kind === 'etcd' || kind === 'object-store' ? kind : 'builtin';
+}
+
+async function observeStore({ registers }: RestateCluster): Promise<RestateObservation['store']> {
+  const kind = detectStoreKind(registers);
+  const health = await registers.health();
+  const set = await attempt(() => registers.readAll());
+  if (isPortError(set)) {
+    const isRefused = kind === 'etcd' && set.failure === 'denied';
+    const accessFailure = tlsFailure(errorCodes(set)) === undefined ? 'credentials' : 'tls';
+    return {
+      kind,
+      state: 'lost',
+      detail: set.message,
+      registers: new Map(),
+      health,
+      ...(isRefused && { accessFailure }),
+    };
+  }
+  // A built-in store without registers was never provisioned, so it does not exist.
+  const empty = kind === 'builtin' ? 'lost' : 'empty';
+  // Running nodes keep electing leaders, and so write epochs even into a store that was emptied.
+  const isEmpty = [...set.keys()].every((key) => key.startsWith(EPOCH_PREFIX));
+  return { kind, state: isEmpty ? empty : 'serves', registers: set, health };
+}
+
+/**
+ * Returns the registers of the store and of its survivors. A survivor may be stale. It counts as the store only if
+ * nodes still cache the newest registers; otherwise it counts as a backup, so the rebuilt versions are raised above it.
+ */
+function storesOf(
+  store: RestateObservation['store'],
+  remains: EtcdRemains | undefined,
+  nodes: readonly NodeEvidence[],
+) {
+  const remember = nodes.some(({ answer }) => answer.kind === 'answered' && answer.caches.size > 0);
+  const survivors = (remains?.survivors ?? []).flatMap(({ name, contents }) =>
+    contents === undefined
+      ? []
+      : [decodeSet(remember ? 'store' : 'backup', `what survived on ${name}`, contents.registers)],
+  );
+  return [decodeSet('store', 'the store', store.registers), ...survivors];
+}
+
+interface FoundMarker {
+  readonly place: string;
+  readonly marker: OfflineMarker;
+  readonly nodeName?: string;
+}
+
+/**
+ * Whether the marker belongs to another configured node. Hosts often use the same paths, so a remote node's path may
+ * lead to the directory of this host's own node.
+ */
+export function isOfAnother(
+  { nodeName }: OfflineMarker,
+  name: string,
+  locations: readonly Pick<NodeLocation, 'name'>[],
+): boolean {
+  return nodeName !== name && locations.some((other) => other.name === nodeName);
+}
+
+/**
+ * Reads the markers of the nodes, running or not, whose directories are accessible. Reads plain files and opens no
+ * database.
+ */
+async function observeMarkers(
+  processControl: NodeControl,
+  given: readonly string[],
+): Promise<{ markers: FoundMarker[]; unreadable: string[] }> {
+  const unreadable: string[] = [];
+  const own = processControl.locations.flatMap(({ name, dataDir }) =>
+    dataDir === undefined ? [] : [{ name, dataDir }],
+  );
+  const found = await Promise.all(
+    own.map(async ({ name, dataDir }): Promise<FoundMarker[]> => {
+      try {
+        const marker = await processControl.marker(dataDir, name);
+        return isOfAnother(marker, name, own) ? [] : [{ place: dataDir, marker, nodeName: name }];
+      } catch (error) {
+        // Without a driver, the node is on another host, and the configured path is a path on that host.
+        if (error instanceof DrError && error.code === 'E_NODE_CONTROL') unreadable.push(error.message);
+        return [];
+      }
+    }),
+  );
+  const named = await Promise.all(
+    given.map(async (place) => ({ place, marker: await processControl.marker(place) })),
+  );
+  return { markers: [...found.flat(), ...named], unreadable: unreadable.sort() };
+}
+
+function describeNodes(found: {
+  readonly nodes: readonly NodeEvidence[];
+  readonly locations: readonly NodeLocation[];
+  readonly markers: readonly FoundMarker[];
+  readonly stated: RestateExtra['stated']['nodes'];
+}): ObservedNode[] {
+  const { nodes, locations, markers, stated } = found;
+  const observed = nodes.map(({ address, answer }): ObservedNode => {
+    const node = locations.find((one) => sameAddress(one.address, address));
+    const marker = markers.find(
+      ({ nodeName, marker: { nodeName: own } }) => (nodeName ?? own) === node?.name,
+    );
+    const given = stated.find(({ name }) => name === node?.name);
+    return {
+      address,
+      ...(node !== undefined && { name: node.name }),
+      ...(answer.kind === 'answered' && { ident: answer.ident }),
+      ...(marker !== undefined && { marker: marker.marker }),
+      ...(given !== undefined && { givenId: given.id }),
+    };
+  });
+  // Include the nodes without a known address, so that their ids are not given to other nodes.
+  const unplaced = stated.filter(({ name }) => !locations.some((node) => node.name === name));
+  return [
+    ...observed,
+    ...unplaced.map(({ name, id }) => ({ address: `http://${name}.invalid:5122`, name, givenId: id })),
+  ];
+}
+
+function cachesOf(nodes: readonly NodeEvidence[], observed: readonly ObservedNode[]) {
+  return nodes.flatMap(({ address, answer }) => {
+    if (answer.kind !== 'answered' || answer.caches.size === 0) return [];
+    const name = observed.find((observed) => observed.address === address)?.name ?? address;
+    return [decodeSet('cache', `the cache of ${name}`, answer.caches)];
+  });
+}
+
+/** The context of an operation that waits for the cluster. */
+export interface RestateContext {
+  readonly deps: RestateDeps;
+  readonly clock: Clock;
+}

@@ -1,0 +1,127 @@
+import { z } from 'zod';
+import { type Frozen, logIdSchema, positionSchema } from '../../../core/codec/common.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
+import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
+import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import { extendHalfSealed } from '../registers/extend.ts';
+import type { RestateContext, RestateDeps } from './observe.ts';
+
+/** Allows time for a sealed log's leader to extend it, and for a node to read the log before it can lead. */
+export const TAIL_MS = 120_000;
+
+/**
+ * If no leader extends the log within this time, we do. A leader that began while the store was down may have given up.
+ */
+const LEADERS_TURN_MS = 15_000;
+
+/** Nodes gossip about leaders ten times a second. The extra time allows for an election in progress. */
+const GOSSIP = { forMs: 10_000, everyMs: 250 };
+
+/**
+ * Waits until the nodes know the leader of each of these partitions. Returns the partitions whose leader is still
+ * unknown.
+ */
+export async function awaitHeard(
+  { deps: { cluster }, clock }: RestateContext,
+  partitionIds: readonly number[],
+): Promise<readonly number[]> {
+  let unheard = partitionIds;
+  await pollUntil(clock, GOSSIP, async () => {
+    const [partitions = [], replicas = []] = await Promise.all([cluster.partitions(), cluster.replicas()]);
+    unheard = unheard.filter((id) => !isLeaderKnown(id, { partitions, replicas }));
+    return unheard.length === 0;
+  });
+  return unheard;
+}
+
+/** Waits until one log is writable or the time is up, and returns its tail. */
+export async function findTail(
+  { deps, clock }: RestateContext,
+  { logId }: { readonly logId: LogId },
+  patienceMs = TAIL_MS,
+): Promise<LogTail> {
+  const deadline = clock.now() + patienceMs;
+  let ourTurn = clock.now() + LEADERS_TURN_MS;
+  const base = { logId };
+  let refused = '';
+  for (;;) {
+    let last: Pick<LogTail, 'detail' | 'isUnknown'>;
+    try {
+      const { state, lsn } = await deps.cluster.findTail(Number(logId));
+      const answer = state === 'open' ? await askPartition(deps, Number(logId)) : undefined;
+      if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
+      last =
+        answer === undefined ? { detail: `sealed at ${lsn}${refused}` } : describeOpen(logId, lsn, answer);
+      // If the admin API is unreachable, waiting longer would not help.
+      if (answer?.state === 'unknown' && answer !== REPLICAS_UNKNOWN && clock.now() > ourTurn)
+        return { ...base, tail: lsn, writable: false, ...last };
+      if (state === 'sealed' && clock.now() > ourTurn) {
+        ourTurn = clock.now() + LEADERS_TURN_MS;
+        refused = await extensionRefused(deps, Number(logId));
+      }
+    } catch (error) {
+      if (!isPortError(error)) throw error;
+      last = { isUnknown: true, detail: `its tail could not be found: ${error.message}` };
+    }
+    if (clock.now() > deadline) return { ...base, writable: false, ...last };
+    await clock.sleep(TRY_AGAIN_MS);
+  }
+}
+
+function describeOpen(
+  logId: LogId,
+  lsn: bigint,
+  { state, detail }: PartitionAnswer,
+): Pick<LogTail, 'detail' | 'isUnknown'> {
+  const open = `open at ${lsn}, but partition ${logId}`;
+  return state === 'no'
+    ? { detail: `${open} does not answer calls: ${detail}` }
+    : { isUnknown: true, detail: `${open} could not be called: ${detail}` };
+}
+
+/**
+ * Describes a log that was not found writable. `refusal` is the caller's wording for a log or partition that is known
+ * not to work, and is used only if there is evidence for it.
+ */
+export function describeUnconfirmed(
+  { isUnknown, detail = 'no answer' }: Pick<LogTail, 'detail' | 'isUnknown'>,
+  refusal: string,
+): string {
+  return `${isUnknown ? 'COULD NOT BE CHECKED, and may be working' : refusal} (${detail})`;
+}
+
+/** Tries to extend the log. Returns the reason if that failed, and an empty string otherwise. */
+async function extensionRefused({ cluster }: RestateDeps, logId: number): Promise<string> {
+  const error = await attempt(() => extendHalfSealed(cluster, logId));
+  return isPortError(error) ? `, and a new segment could not be created (${error.message})` : '';
+}
+
+/** The query fails while any node is starting, so it is worth repeating. */
+const REPLICAS_UNKNOWN: PartitionAnswer = { state: 'unknown', detail: 'no node reports its replicas' };
+
+/**
+ * A partition has the same id as its log. A partition without a leader is not called, because the call would wait for
+ * one.
+ */
+async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
+  const replicas = await cluster.replicas();
+  if (replicas === undefined) return REPLICAS_UNKNOWN;
+  if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
+    return { state: 'no', detail: 'it has no active leader' };
+  return await cluster.answers(partitionId);
+}
+
+export const logTailSchema = z.object({
+  logId: logIdSchema,
+  tail: positionSchema.exactOptional(),
+  writable: z.boolean(),
+  /** Present if `writable` is false only because the check could not be made. */
+  isUnknown: z.literal(true).exactOptional(),
+  detail: z.string().exactOptional(),
+});
+
+export type LogTail = Frozen<z.infer<typeof logTailSchema>>;
+
+const TRY_AGAIN_MS = 250;

@@ -1,0 +1,64 @@
+import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import { hold } from '../../../core/restate/inspection.ts';
+import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { retry } from '../../../system/retry.ts';
+import type { RestateCluster } from '../cluster.ts';
+import { decodeChains } from '../format/decode.ts';
+import { patchChains, patchFreeze } from '../format/encode.ts';
+import type { RestateContext } from '../observe/observe.ts';
+
+const RETRYING = { forMs: 60_000, everyMs: 250 };
+
+export async function patchRegister(
+  { deps, clock }: RestateContext,
+  key: string,
+  change: (bytes: Uint8Array, version: number) => Uint8Array,
+  lowestVersion = 0,
+): Promise<void> {
+  const { registers } = deps.cluster;
+  await retry(clock, RETRYING, async () => {
+    const current = await registers.get(key);
+    if (current !== undefined) {
+      const version = Math.max(current.version + 1, lowestVersion);
+      const put = await registers.compareAndSet(key, current.version, {
+        version,
+        bytes: change(current.bytes, version),
+      });
+      if (put.outcome === 'installed') return;
+    }
+    throw new PortError('conflict', {
+      subject: `restate ${key}`,
+      message: 'it is missing, or nodes keep changing it',
+    });
+  });
+}
+
+export async function holdLogs(cluster: RestateContext, logIds: readonly number[]): Promise<void> {
+  await patchRegister(cluster, CHAINS, (bytes, version) => {
+    const chains = decodeChains(bytes);
+    if (!chains.ok) throw new PortError('corrupt', { subject: `restate ${CHAINS}`, message: chains.problem });
+    const held = [...chains.value.logs].filter(([logId]) => logIds.includes(logId));
+    return patchChains(bytes, version, new Map(held.map(([logId, segments]) => [logId, hold(segments)])));
+  });
+}
+
+/** A partition whose election is frozen would never get a leader, so a recovery lifts the freeze and puts it back at the end. */
+export async function freezeElections(
+  cluster: RestateContext,
+  frozen: readonly { readonly partitionId: number; readonly reason: string }[],
+): Promise<void> {
+  for (const { partitionId, reason } of frozen)
+    await patchRegister(cluster, `${EPOCH_PREFIX}${partitionId}`, (bytes, version) =>
+      patchFreeze(bytes, version, reason),
+    );
+  await rereadEpochs(cluster.deps.cluster);
+}
+
+/** A failure only costs time, because the controller also reads the epochs by itself. */
+export async function rereadEpochs(cluster: RestateCluster): Promise<void> {
+  await ignorePortError(() => cluster.rereadEpochs());
+}
+
+export function mayPassWhileFilling(error: unknown): boolean {
+  return isPortError(error, 'unavailable', 'outcomeUnknown');
+}

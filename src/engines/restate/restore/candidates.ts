@@ -1,0 +1,125 @@
+import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
+import type { BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
+import type { Base, BaseLog } from '../../../repository/restate/bases/format.ts';
+import {
+  type BaseTimes,
+  findHistoryEnd,
+  hasWriterTimes,
+  isTakenDuring,
+  mayBeTakenDuring,
+  readBaseTimes,
+} from '../../../repository/restate/records/moments.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { findLastRegistration } from '../format/services.ts';
+import { toMilliseconds } from './scan.ts';
+import { type Damage, describeDamage, listRegisters, readRecord, type Source, toDamage } from './source.ts';
+
+/** A base from which a moment may be restorable. */
+export type Candidate = {
+  /** The first and the last moment that it can restore. */
+  readonly from: number;
+  readonly until: number;
+  readonly history?: History | undefined;
+} & ({ readonly base: Base; readonly times: BaseTimes } | { readonly damage: Damage });
+
+const PARALLEL_READS = 8;
+
+/** Yields the bases that are not later than `wanted`, newest first. */
+export async function* listCandidates(
+  bases: Bases,
+  histories: readonly History[],
+  wanted: number,
+): AsyncIterable<Candidate> {
+  const refs = await bases.list();
+  if (!histories.some((history) => hasWriterTimes(history, refs))) {
+    for (const ref of refs.filter(({ at }) => at <= wanted).toReversed())
+      yield await readCandidate(bases, histories, ref);
+    return;
+  }
+  // The keys were dated by the clocks of other machines, so they show neither the order nor the moments.
+  const read = await TaskPool.each(refs, PARALLEL_READS, (ref) => readCandidate(bases, histories, ref));
+  const ends = new Map(
+    histories.map((history) => {
+      const own = read.flatMap((one) => (one.history === history && 'times' in one ? [one.times] : []));
+      return [history, findHistoryEnd(history, own)];
+    }),
+  );
+  const rank = ({ history, from }: Candidate): number =>
+    history?.number ??
+    Math.max(0, ...read.map((other) => (other.from <= from ? (other.history?.number ?? 0) : 0)));
+  const all = read
+    .map((one) => ({ ...one, until: (one.history && ends.get(one.history)) ?? one.until, rank: rank(one) }))
+    .sort((a, b) => a.rank - b.rank || a.from - b.from);
+  const earlier = all.filter(({ from }) => from <= wanted);
+  // A base may only seem to be later, because its writer's clock was ahead. Its records then decide.
+  const unconfirmed = all.filter((one) => 'times' in one && one.times.isUnconfirmed && one.history);
+  // Idle partitions keep their snapshots, which also looks like a clock that was ahead. So a base comes last in its
+  // history if it is early enough only by its corrected time.
+  const isDoubted = (one: Candidate): number => Number('times' in one && one.times.at > wanted);
+  const ordered = earlier.toReversed().sort((a, b) => b.rank - a.rank || isDoubted(a) - isDoubted(b));
+  yield* earlier.length > 0 ? ordered : unconfirmed.slice(0, 1);
+}
+
+async function readCandidate(bases: Bases, histories: readonly History[], ref: BaseRef): Promise<Candidate> {
+  const item = await bases.read(ref);
+  if ('problem' in item) {
+    const history = histories.findLast((one) => mayBeTakenDuring(ref, one));
+    const damage = describeDamage({ key: ref.key, problem: item.problem });
+    return { from: ref.at, until: history?.completeUntil ?? ref.at, history, damage };
+  }
+  const { base } = item;
+  const times = readBaseTimes(base);
+  const history = histories.findLast((one) => isTakenDuring(base, one));
+  return { from: times.moment, until: history?.completeUntil ?? times.moment, history, base, times };
+}
+
+/** A record that a base contains may be this much later than the base, because the nodes' clocks differ. */
+const NODE_SKEW_MS = 100;
+/** Nodes do not come back from a rollback sooner than this. */
+const ROLLBACK_MS = 5_000;
+
+/**
+ * Returns the first moment that a base of the first format can restore, according to its last records. Its own time may
+ * be from a wrong clock. Returns `undefined` if there is no such record to read.
+ */
+export async function findMomentByRecords(source: Source, stated: number): Promise<number | undefined> {
+  const records = await TaskPool.each(source.base.logs, PARALLEL_READS, (log) => readLast(source, log));
+  const times = records.flatMap((record) => (record === undefined ? [] : [toMilliseconds(record)]));
+  const newest = Math.max(...times);
+  if (times.length === 0) return undefined;
+  return newest > stated + NODE_SKEW_MS ? newest : Math.min(stated, newest);
+}
+
+/** Whether the base has a deployment that Restate itself dated after this moment. */
+export function hasLaterDeployment(base: Base, moment: number): boolean {
+  const schema = listRegisters(base).get(SCHEMA);
+  return ((schema && findLastRegistration(schema)) ?? 0) > moment + NODE_SKEW_MS;
+}
+
+/**
+ * Whether the archive has the records of a restore point. A point is matched with a history by its time, and the cluster
+ * may have been rolled back after the point while no follower ran.
+ */
+export async function isContinued(source: Source, moment: number): Promise<boolean> {
+  const matches = await TaskPool.each(source.base.logs, PARALLEL_READS, async (log) => {
+    const { records = [], ...rest } = log;
+    const extent = source.archive && findExtent(source.archive.history, log.logId);
+    if ((extent?.next ?? 0n) < log.end) return false;
+    const archived = await readLast(source, rest);
+    if (archived === undefined) return true;
+    if (records.length === 0) return toMilliseconds(archived) <= moment + ROLLBACK_MS;
+    return ((await readLast(source, log)) ?? archived).createdAt === archived.createdAt;
+  });
+  return matches.every(Boolean);
+}
+
+/** Reads the last record before the base's end, if it is still there. */
+async function readLast(source: Source, log: BaseLog): Promise<ArchivedRecord | undefined> {
+  try {
+    return log.end > 1n ? await readRecord(source, log, log.end - 1n) : undefined;
+  } catch (error) {
+    toDamage(error);
+    return undefined;
+  }
+}

@@ -1,0 +1,148 @@
+import { DrError } from '../../../core/errors.ts';
+import type { ClusterSign } from '../../../core/restate/clusterSigns.ts';
+import { isFollowed } from '../../../core/restate/history.ts';
+import { NODES } from '../../../core/restate/values.ts';
+import { listed } from '../../../repository/repository.ts';
+import { type Origin, readOrigin } from '../../../repository/restate/bases/origins.ts';
+import { parseNumberedKey } from '../../../repository/restate/records/keys.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { cachedNodes } from '../observe/identity.ts';
+import type { RestateContext, RestateDeps } from '../observe/observe.ts';
+import { listUnlisted, readUnlisted } from './unlisted.ts';
+
+/** Looks for signs that the cluster which a restore replaces still runs. Both would call the same deployments. */
+
+/** For each cluster with a follower, a text that changes with every write to its archive. */
+export type ArchiveMarks = Readonly<Record<string, string>>;
+
+export interface Search {
+  /** The restored cluster and the configured one. The search includes every cluster that restores connect with them. */
+  readonly fingerprints: readonly bigint[];
+  /** The addresses that the restored base lists. */
+  readonly addresses: readonly string[];
+  /** The addresses of the new nodes. A cluster that they have joined was created by a restore, and has no partitions yet. */
+  readonly targets: readonly string[];
+  /** The marks of an earlier search. An archive that has not changed since then is not watched again. */
+  readonly since?: ArchiveMarks | undefined;
+}
+
+/** A follower of idle logs writes every five seconds. Counting the polls keeps the result independent of all clocks. */
+const WATCH = { polls: 8, everyMs: 1_000 };
+
+export async function findClusterSigns(
+  context: RestateContext,
+  search: Search,
+): Promise<{ readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks }> {
+  const { deps } = context;
+  const { backups } = deps;
+  if (backups === undefined) return { signs: [], marks: {} };
+  const targets = await Promise.all(search.targets.map((address) => deps.cluster.observeNode(address)));
+  const created = targets.map((node) => cachedNodes(node)?.fingerprint);
+  const related = (await listRelated(deps, backups, search.fingerprints)).filter(
+    (one) => !created.includes(one),
+  );
+  const marks: Record<string, string> = {};
+  const signs = await Promise.all(
+    related.map(async (fingerprint): Promise<ClusterSign[]> => {
+      const known = fingerprint === search.fingerprints[0] ? search.addresses : [];
+      const sign = await askNodes(deps, fingerprint, known);
+      if (sign?.sign === 'answers') return [sign];
+      const archive = new RecordArchive(backups.repository, fingerprint);
+      const watched = await watchArchive(context, archive, search.since?.[String(fingerprint)]);
+      if (watched?.isGrowing) return [{ fingerprint: String(fingerprint), sign: 'archive' }];
+      if (watched !== undefined) marks[String(fingerprint)] = watched.mark;
+      return sign === undefined ? [] : [sign];
+    }),
+  );
+  return { signs: signs.flat(), marks };
+}
+
+/** Asks the nodes that the cluster's newest backup lists, and those at `others`. */
+export async function askNodes(
+  deps: RestateDeps,
+  fingerprint: bigint,
+  others: readonly string[] = [],
+): Promise<ClusterSign | undefined> {
+  const addresses = new Set([...((await findAddresses(deps, fingerprint)) ?? []), ...others]);
+  const observed = await Promise.all([...addresses].map((address) => deps.cluster.observeNode(address)));
+  const answering = observed.find((node) => cachedNodes(node)?.fingerprint === fingerprint);
+  const found = answering ?? observed.find(({ answer }) => answer.kind === 'silent' && answer.accessFailure);
+  return (
+    found && {
+      fingerprint: String(fingerprint),
+      sign: answering ? 'answers' : 'rejects',
+      address: found.address,
+    }
+  );
+}
+
+async function findAddresses(
+  { backups, partitionSnapshots }: RestateDeps,
+  fingerprint: bigint,
+): Promise<readonly string[] | undefined> {
+  for (const ref of (await backups?.list(fingerprint))?.toReversed() ?? []) {
+    const item = await backups?.read(ref);
+    const nodes = item && 'document' in item && decodedOrUndefined(item.document.set.get(NODES), decodeNodes);
+    if (nodes) return nodes.nodes.map(({ address }) => address);
+  }
+  return partitionSnapshots && (await readUnlisted(partitionSnapshots, fingerprint));
+}
+
+/** An outdated configuration names a cluster that was replaced, so origins are followed in both directions. */
+async function listRelated(
+  { partitionSnapshots }: RestateDeps,
+  backups: SetBackups,
+  roots: readonly bigint[],
+): Promise<bigint[]> {
+  const unlisted = partitionSnapshots === undefined ? [] : await listUnlisted(partitionSnapshots);
+  const origins: Origin[] = [];
+  for (const fingerprint of new Set([...roots, ...(await backups.clusters()), ...unlisted]))
+    try {
+      const origin = await readOrigin(backups.repository, fingerprint);
+      if (origin !== undefined) origins.push(origin);
+    } catch (error) {
+      // The damaged origin of another cluster must not prevent this restore.
+      if (!(error instanceof DrError && error.code === 'E_BAD_SNAPSHOT')) throw error;
+    }
+  const related = new Set(roots);
+  // A set's iterator also visits the elements that are added on the way.
+  for (const fingerprint of related)
+    for (const origin of origins) {
+      const linked = [origin.fingerprint, origin.replaces].map(BigInt);
+      if (linked.includes(fingerprint)) for (const other of linked) related.add(other);
+    }
+  return [...related];
+}
+
+/**
+ * Returns `undefined` if the archive has no follower. One write may still be under way when a cluster dies, so the archive
+ * has to change twice.
+ */
+async function watchArchive(
+  { clock }: RestateContext,
+  archive: RecordArchive,
+  earlier: string | undefined,
+): Promise<{ readonly mark: string; readonly isGrowing: boolean } | undefined> {
+  if (earlier === undefined) {
+    const { histories } = await archive.summarize();
+    if (!histories.some((history) => isFollowed(history, histories))) return undefined;
+  }
+  let mark = await readMark(archive);
+  if (mark === earlier) return { mark, isGrowing: false };
+  let changes = earlier === undefined ? 0 : 1;
+  for (let polls = 0; polls < WATCH.polls && changes < 2; polls += 1) {
+    await clock.sleep(WATCH.everyMs);
+    const current = await readMark(archive);
+    if (current !== mark) [mark, changes, polls] = [current, changes + 1, -1];
+  }
+  return { mark, isGrowing: changes === 2 };
+}
+
+async function readMark(archive: RecordArchive): Promise<string> {
+  const keys = archive.keys((await archive.listNumbers()).at(-1) ?? 0);
+  const checkpoint = (await listed(archive.repository, keys.checkpoints, parseNumberedKey)).at(-1) ?? 0;
+  const batches = await listed(archive.repository, keys.batchesAfter(checkpoint), (key) => key);
+  return `${keys.number}/${checkpoint}/${batches.length}`;
+}

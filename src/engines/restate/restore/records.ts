@@ -1,0 +1,71 @@
+import { isPortError } from '../../../core/errors.ts';
+import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { NewRecord } from '../../../core/restate/records.ts';
+import type { Loglet } from '../../../core/restate/values.ts';
+import type { Clock } from '../../../system/ports.ts';
+import { retry } from '../../../system/retry.ts';
+import type { RecordAccess } from '../cluster.ts';
+
+const RETRYING = { forMs: 60_000, everyMs: 250 };
+const BATCH_BYTES = 1024 * 1024;
+
+export interface Refill {
+  readonly loglet: Loglet;
+  /** The addresses of the loglet's nodeset. */
+  readonly holders: readonly string[];
+  readonly records: AsyncIterable<readonly ArchivedRecord[]>;
+  /** Batches of records to append after the restored ones, and their creation time in milliseconds. */
+  readonly extra: { readonly batches: readonly (readonly NewRecord[])[]; readonly createdAt: number };
+  readonly advance: (records: number) => void;
+}
+
+/** Stores a log's records on every node of a new loglet, and seals it. Storing them again is harmless. */
+export async function refillLoglet(
+  { access, clock }: { readonly access: RecordAccess; readonly clock: Clock },
+  { loglet, holders, records, extra, advance }: Refill,
+): Promise<void> {
+  const open = new Set(holders);
+  const onEach = async (write: (address: string) => Promise<void>): Promise<void> => {
+    const writes = [...open].map(async (address) => {
+      try {
+        await retry(
+          clock,
+          RETRYING,
+          () => write(address),
+          (error) => isPortError(error) && error.isTransient,
+        );
+      } catch (error) {
+        // A conflict means that an interrupted run has already sealed the loglet on this node. A run seals only after
+        // storing everything.
+        if (!isPortError(error, 'conflict')) throw error;
+        open.delete(address);
+      }
+    });
+    await Promise.all(writes);
+  };
+  let firstOffset = 1n;
+  for await (const read of records)
+    for (const batch of splitBySize(read)) {
+      await onEach((address) => access.storeArchived(address, loglet, { firstOffset, records: batch }));
+      firstOffset += BigInt(batch.length);
+      advance(batch.length);
+    }
+  for (const batch of extra.batches) {
+    const { createdAt } = extra;
+    await onEach((address) => access.store(address, loglet, { firstOffset, records: batch, createdAt }));
+    firstOffset += BigInt(batch.length);
+  }
+  await onEach((address) => access.seal(address, loglet, firstOffset));
+}
+
+function* splitBySize(records: readonly ArchivedRecord[]): Iterable<readonly ArchivedRecord[]> {
+  let [start, size] = [0, 0];
+  for (const [index, { body }] of records.entries()) {
+    if (size > 0 && size + body.length > BATCH_BYTES) {
+      yield records.slice(start, index);
+      [start, size] = [index, 0];
+    }
+    size += body.length;
+  }
+  if (start < records.length) yield records.slice(start);
+}

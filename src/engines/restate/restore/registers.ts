@@ -1,0 +1,187 @@
+import { DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import type { RegisterValue } from '../../../core/registerSet.ts';
+import { PROVISIONING_ADVICE } from '../../../core/restate/autoProvision.ts';
+import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import type { Placement } from '../../../core/restate/newCluster.ts';
+import { type FoundSet, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
+import {
+  CHAINS,
+  type ClusterNode,
+  EPOCH_PREFIX,
+  NODES,
+  type NodesConfiguration,
+  PARTITIONS,
+  RULES,
+  SCHEMA,
+} from '../../../core/restate/values.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
+import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
+import { encodeEpoch, patchFeatures, registerValue } from '../format/encode.ts';
+import { identAt, pollNodes } from '../nodes/nodeControl.ts';
+import type { RestateContext } from '../observe/observe.ts';
+import { patchRegister } from '../registers/patch.ts';
+
+/** Turns empty nodes into a cluster with the partitions of an old one. Every function here is idempotent. */
+
+const RETRYING = { forMs: 120_000, everyMs: 100 };
+/** Any replication that the restored cluster will not have. See `announce`. */
+const PLACEHOLDER = { node: 99 };
+
+async function readNodes({ deps }: RestateContext): Promise<NodesConfiguration> {
+  const nodes = decodedOrUndefined(await deps.cluster.registers.get(NODES), decodeNodes);
+  if (nodes !== undefined) return nodes;
+  throw new PortError('unavailable', {
+    subject: `restate ${NODES}`,
+    message: 'the cluster is not provisioned',
+  });
+}
+
+/**
+ * Provisions a cluster without partitions, gives it the old features and deployments, and returns its new fingerprint.
+ * The features decide which partition owns an idempotency key.
+ */
+export async function provisionEmpty(
+  context: RestateContext,
+  {
+    address,
+    old,
+    plannedAt,
+  }: { readonly address: string; readonly old: FoundSet; readonly plannedAt: number },
+): Promise<bigint> {
+  const { deps, clock } = context;
+  await retry(clock, RETRYING, () => deps.cluster.provision(address, PLACEHOLDER), isWorthRetrying);
+  // If something else provisions the nodes at the same moment, its partition table may not be written yet.
+  const readTable = () => retry(clock, RETRYING, () => deps.cluster.registers.get(PARTITIONS));
+  const table = await pollUntil(clock, RETRYING, readTable);
+  if ((decodedOrUndefined(table, decodePartitionTable)?.partitions.length ?? 0) > 0)
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message:
+        'Something else has provisioned the new nodes, with partitions of their own. No data was restored.',
+      hint: `${PROVISIONING_ADVICE} Then start the nodes with empty data directories, and plan again.`,
+    });
+  // A node fetches the deployments when it joins, and only every ten seconds after that, so they are written first.
+  for (const key of [SCHEMA, RULES]) {
+    const value = old.registers.get(key);
+    if (value === undefined) continue;
+    // A partition may have seen a later version than the backup has, and would ignore new deployments up to that version.
+    const version = versionAbove(value.version, guessedVersion(plannedAt));
+    const lifted = registerValue({ key, version, content: { kind: 'lifted', value }, from: old.name });
+    await raise(context, key, key === SCHEMA ? lifted : value);
+  }
+  const { features, fingerprint } = await retry(clock, RETRYING, () => readNodes(context));
+  const wanted = old.nodes?.features ?? features;
+  if (features.toSorted().join() !== wanted.toSorted().join())
+    await patchRegister(context, NODES, (bytes, version) => patchFeatures(bytes, version, wanted));
+  return fingerprint;
+}
+
+function isWorthRetrying(error: unknown): boolean {
+  return isPortError(error, 'unavailable', 'outcomeUnknown');
+}
+
+/** Writes a register unless it already has that version or a later one. */
+async function raise({ deps, clock }: RestateContext, key: string, value: RegisterValue): Promise<void> {
+  const { registers } = deps.cluster;
+  await retry(clock, RETRYING, async () => {
+    const current = await registers.get(key);
+    if ((current?.version ?? 0) >= value.version) return;
+    if ((await registers.compareAndSet(key, current?.version, value)).outcome === 'installed') return;
+    throw new PortError('conflict', { subject: `restate ${key}`, message: 'nodes keep changing it' });
+  });
+}
+
+/** Waits until the nodes at these addresses have joined and can store records. */
+export async function awaitMembers(
+  context: RestateContext,
+  addresses: readonly string[],
+): Promise<(ClusterNode & { readonly dialled: string })[]> {
+  const list = async (): Promise<(ClusterNode & { readonly dialled: string })[]> => {
+    const observed = await context.deps.cluster.observe();
+    const nodes = (await ignorePortError(() => readNodes(context)))?.nodes ?? [];
+    return addresses.flatMap((dialled) => {
+      const ident = identAt(observed, dialled);
+      const node = nodes.find(({ id }) => id === ident?.node?.id);
+      const isReady = node?.storageState === 'read-write' || node?.roles.includes('log-server') === false;
+      return node !== undefined && isReady ? [{ ...node, dialled }] : [];
+    });
+  };
+  const members = await pollUntil(context.clock, RETRYING, list, ({ length }) => length === addresses.length);
+  const missing = addresses.filter((address) => !members.some(({ dialled }) => dialled === address));
+  if (missing.length === 0) return members;
+  throw new DrError('E_UNREACHABLE', {
+    message: `The nodes at ${missing.join(', ')} did not join the new cluster. It has no partitions and no data yet.`,
+    hint: 'Check their output and their `metadata-client.addresses`, then resume the run.',
+  });
+}
+
+export interface Layout {
+  readonly old: FoundSet;
+  readonly placement: Placement;
+  readonly addresses: readonly string[];
+}
+
+/** Writes the epochs and the chains. No partition starts before `writePartitions`, so the logs stay unchanged. */
+export async function writeChains(context: RestateContext, layout: Layout, freeze?: string): Promise<void> {
+  const { old, placement } = layout;
+  for (const epoch of placement.epochs) {
+    const bytes = encodeEpoch(
+      { ...epoch, ...(freeze !== undefined && { freeze }) },
+      BigInt(context.clock.now()),
+    );
+    await raise(context, `${EPOCH_PREFIX}${epoch.partitionId}`, { version: epoch.version, bytes });
+  }
+  const base = old.registers.get(CHAINS);
+  if (base === undefined) throw new Error(`${old.name} has no ${CHAINS}`);
+  const logs = new Map([...placement.loglets].map(([logId, loglet]) => [logId, [loglet]]));
+  const content = {
+    kind: 'chains' as const,
+    base,
+    chains: { version: base.version, logs },
+    made: new Set(logs.keys()),
+    replication: placement.logReplication,
+  };
+  await patchRegister(
+    context,
+    CHAINS,
+    (_, version) => registerValue({ key: CHAINS, version, content, from: old.name }).bytes,
+  );
+  await announce(context, layout, [CHAINS, SCHEMA]);
+}
+
+/** Writes the partition table, upon which the nodes fetch the snapshots and apply the records. */
+export async function writePartitions(context: RestateContext, layout: Layout): Promise<void> {
+  const { old, placement } = layout;
+  const base = old.registers.get(PARTITIONS);
+  if (base === undefined || old.table === undefined) throw new Error(`${old.name} has no ${PARTITIONS}`);
+  const { partitionReplication: replication } = placement;
+  const content = { kind: 'table' as const, base, table: old.table, ...(replication && { replication }) };
+  await patchRegister(
+    context,
+    PARTITIONS,
+    (_, version) => registerValue({ key: PARTITIONS, version, content, from: old.name }).bytes,
+  );
+  await announce(context, layout, [PARTITIONS]);
+}
+
+/**
+ * Waits until every node has these registers. Nodes poll the store only every ten seconds, so this speeds them up by
+ * asking the controller to replace the placeholder replication. The controller's cached register is outdated, so the
+ * controller reloads it, finds nothing to change, and tells the other nodes.
+ */
+async function announce(context: RestateContext, layout: Layout, keys: readonly string[]): Promise<void> {
+  const { cluster } = context.deps;
+  const { logReplication: log, partitionReplication } = layout.placement;
+  const partition = keys.includes(PARTITIONS) ? partitionReplication : undefined;
+  const versions = await retry(context.clock, RETRYING, () => cluster.registers.versions());
+  await ignorePortError(() => cluster.setReplication({ log, ...(partition && { partition }) }));
+  const findBehind = (nodes: readonly NodeEvidence[]): string[] =>
+    layout.addresses.filter((address) =>
+      keys.some((key) => (identAt(nodes, address)?.versions.get(key) ?? 0) < (versions.get(key) ?? 0)),
+    );
+  const behind = findBehind(await pollNodes(context, (nodes) => findBehind(nodes).length === 0));
+  if (behind.length === 0) return;
+  throw new DrError('E_UNREACHABLE', {
+    message: `The nodes at ${behind.join(', ')} have not loaded ${keys.join(' and ')}.`,
+    hint: 'Check their output, then resume the run.',
+  });
+}

@@ -1,0 +1,116 @@
+import { sha256 } from '../../../core/canonical.ts';
+import { DrError, ignorePortError } from '../../../core/errors.ts';
+import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
+import { listed, type Repository } from '../../../repository/repository.ts';
+import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { withProgress } from '../../../system/progress.ts';
+import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
+import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from './source.ts';
+
+/** Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their partitions. */
+
+export interface Staging {
+  readonly source: Source;
+  readonly destination: Repository;
+  readonly runId: string;
+}
+
+const FILES_AT_A_TIME = 4;
+
+/**
+ * Gives the copy of a snapshot its own id and directory. The new cluster eventually prunes the copy, and would
+ * otherwise delete a snapshot of the old cluster. The id depends only on the run and the log, so a resumed run finds
+ * its own files.
+ */
+function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): PartitionSnapshot {
+  const id = formatSnapshotId(BigInt(`0x${sha256(Buffer.from(`${runId} ${logId}`)).slice(0, 32)}`));
+  return { id, lsn, path: `lsn_${String(lsn).padStart(20, '0')}-${id}` };
+}
+
+/** A chunk of a snapshot turned out to be missing or damaged after the restore was planned. */
+export class SnapshotDamage extends DrError {
+  constructor({ key, message }: Damage) {
+    super('E_PLAN_OUT_OF_DATE', {
+      message: `${message} The nodes were not changed.`,
+      hint: 'Plan again. The new plan uses an older base, or names the latest moment that can still be restored.',
+      context: { objects: [key] },
+    });
+  }
+}
+
+/**
+ * Copies the data files, and verifies every chunk on the way. Restate does not see the files until `publishSnapshots` has
+ * run. If a chunk is missing or damaged, this deletes the copies and throws `SnapshotDamage`.
+ */
+export async function stageSnapshots(
+  { source, destination, runId }: Staging,
+  progress: Progress,
+): Promise<void> {
+  const files = source.base.logs.flatMap((log) => {
+    const { snapshot, logId } = log;
+    if (snapshot === undefined) return [];
+    const { path } = nameCopy(runId, log, snapshot);
+    return snapshot.files.map((file) => ({ key: `${logId}/${path}/${file.name}`, file }));
+  });
+  const work = {
+    title: 'verifying and copying the snapshots',
+    total: countSnapshotBytes(source.base),
+    unit: 'bytes',
+  } as const;
+  // The largest files go first, so that none of them is left to be copied alone at the end.
+  files.sort((a, b) => b.file.bytes - a.file.bytes);
+  try {
+    await withProgress(progress, work, (advance) =>
+      TaskPool.each(files, FILES_AT_A_TIME, async ({ key, file }) => {
+        // An object appears only when it is complete and verified, so a resumed run skips it.
+        if ((await listed(destination, key, (found) => found)).includes(key)) return advance(file.bytes);
+        await copyFile({ source, destination, advance }, key, file);
+      }),
+    );
+  } catch (error) {
+    const damage = toDamage(error);
+    await ignorePortError(() => TaskPool.each(files, FILES_AT_A_TIME, ({ key }) => destination.delete(key)));
+    throw new SnapshotDamage(damage);
+  }
+}
+
+async function copyFile(
+  copying: Omit<Staging, 'runId'> & { readonly advance: (bytes: number) => void },
+  key: string,
+  { chunks }: BaseFile,
+): Promise<void> {
+  const { source, destination, advance } = copying;
+  const parts = chunks.map((digest) => ({
+    digest,
+    read: async (): Promise<Uint8Array> => {
+      const bytes = await source.bases.readChunk(digest);
+      advance(bytes.length);
+      return bytes;
+    },
+  }));
+  if (parts.length > 1 && destination.putInParts !== undefined)
+    return await destination.putInParts(key, parts);
+  await destination.put(key, Buffer.concat(await TaskPool.each(parts, 2, ({ read }) => read())));
+}
+
+/**
+ * Makes the staged snapshots the newest ones of the new cluster. The previous `latest.json` of each partition is saved
+ * next to it. No snapshot of the old cluster is changed, and the new cluster never prunes one.
+ */
+export async function publishSnapshots(
+  { source, destination, runId }: Staging,
+  owner: SnapshotOwner,
+): Promise<void> {
+  await TaskPool.each(source.base.logs, FILES_AT_A_TIME, async (log) => {
+    const { logId, snapshot } = log;
+    const latestKey = `${logId}/latest.json`;
+    const previous = await destination.get(latestKey);
+    if (previous !== undefined) await destination.putIfAbsent(`${logId}/latest.${runId}.json`, previous);
+    if (snapshot === undefined) return await destination.delete(latestKey);
+    const copy = nameCopy(runId, log, snapshot);
+    const { metadata, latest } = encodeAdopted(snapshot.metadata, copy, owner);
+    await destination.put(`${logId}/${copy.path}/metadata.json`, metadata);
+    await destination.put(latestKey, latest);
+  });
+}

@@ -1,0 +1,173 @@
+import { largest, sumBy } from '../../../core/compare.ts';
+import { DrError } from '../../../core/errors.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { RecordRef } from '../../../core/restate/services.ts';
+import { RULES, SCHEMA } from '../../../core/restate/values.ts';
+import { type BaseRef, type Bases, listChunks } from '../../../repository/restate/bases/bases.ts';
+import { type Base, type BaseLog, listFiles } from '../../../repository/restate/bases/format.ts';
+import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { withProgress } from '../../../system/progress.ts';
+import { readCopiedRecords } from '../backup/pointRecords.ts';
+import { decodeRecord } from '../format/envelope.ts';
+
+/** The data from which a cluster is restored: a base, and the history of the archive that continues it. */
+export interface Source {
+  readonly bases: Bases;
+  readonly base: Base;
+  readonly archive?: HistoryReader | undefined;
+}
+
+export interface Progress {
+  readonly reporter: Pick<Reporter, 'stage'>;
+  readonly clock: Clock;
+}
+
+/** An object of the repository that is missing or damaged. */
+export interface Damage {
+  readonly key: string;
+  /** Full sentences, which name the object. */
+  readonly message: string;
+}
+
+/** Rethrows any error that is not about one object of the repository. */
+export function toDamage(error: unknown): Damage {
+  if (error instanceof ArchiveDamage) return describeDamage(error.damage);
+  const key = error instanceof DrError && error.code === 'E_BAD_DATA' ? error.context?.key : undefined;
+  if (typeof key === 'string') return { key, message: (error as DrError).message };
+  throw error;
+}
+
+export function describeDamage({ key, problem }: { readonly key: string; readonly problem: string }): Damage {
+  return { key, message: `${key} cannot be used. ${problem}` };
+}
+
+/** Throws `E_BAD_DATA` if the base is missing or damaged. */
+export async function readBase(bases: Bases, ref: BaseRef): Promise<Base> {
+  const item = await bases.read(ref);
+  if ('base' in item) return item.base;
+  const { key, message } = describeDamage({ key: ref.key, problem: item.problem });
+  throw new DrError('E_BAD_DATA', { message, context: { key } });
+}
+
+/** Yields the records of a log from `start` up to `end`, which must not be below the base's own end. */
+export async function* readRecords(
+  { bases, base, archive }: Source,
+  log: BaseLog,
+  end: bigint,
+  start = log.from,
+): AsyncIterable<readonly ArchivedRecord[]> {
+  const own = log.records?.filter(({ to }) => to > start) ?? [];
+  for await (const records of readCopiedRecords(bases, { ...log, records: own }))
+    yield records.filter(({ lsn }) => lsn >= start);
+  const from = log.records === undefined ? start : largest(start, log.end);
+  if (from >= end) return;
+  if (archive !== undefined) return yield* archive.read(log.logId, { from, to: end });
+  const { key } = bases.refOf(base);
+  throw new DrError('E_BAD_DATA', {
+    message: `${key} cannot be used. The record archive does not cover the time at which it was taken.`,
+    context: { key },
+  });
+}
+
+/** Reads one record from the base or from the archive. It may be older than the base's snapshot. */
+export async function readRecord(
+  source: Source,
+  log: BaseLog,
+  lsn: bigint,
+): Promise<ArchivedRecord | undefined> {
+  const { records: _, ...inArchive } = log;
+  for await (const [record] of readRecords(source, lsn < log.from ? inArchive : log, lsn + 1n, lsn))
+    return record;
+  return undefined;
+}
+
+export function countSnapshotBytes(base: Pick<Base, 'logs'>): number {
+  return sumBy(listFiles(base), ({ bytes }) => bytes);
+}
+
+const CHUNKS_AT_A_TIME = 4;
+
+/** Reads every chunk of a base, and returns the number of bytes. Throws `E_BAD_DATA` at a missing or damaged one. */
+export function checkChunks({ bases, base }: Source, progress: Progress): Promise<number> {
+  const work = { title: 'checking the snapshots', total: countSnapshotBytes(base), unit: 'bytes' } as const;
+  return withProgress(progress, work, async (advance) => {
+    const sizes = await TaskPool.each(listChunks(base), CHUNKS_AT_A_TIME, async (digest) => {
+      const { length } = await bases.readChunk(digest);
+      advance(length);
+      return length;
+    });
+    return sumBy(sizes, (size) => size);
+  });
+}
+
+/**
+ * Like `checkChunks`, but only lists the chunks of the snapshots. The caller must verify their content while it copies
+ * them, and before it changes a cluster.
+ */
+export async function checkAllButSnapshots({ bases, base }: Source): Promise<number> {
+  const [missing] = await bases.findMissingChunks(base);
+  if (missing !== undefined) {
+    const { key, message } = describeDamage({ key: missing, problem: 'It is missing.' });
+    throw new DrError('E_BAD_DATA', { message, context: { key } });
+  }
+  const sizes = await TaskPool.each(
+    base.logs.flatMap(({ records = [] }) => records),
+    CHUNKS_AT_A_TIME,
+    async ({ digest }) => (await bases.readChunk(digest)).length,
+  );
+  return countSnapshotBytes(base) + sumBy(sizes, (size) => size);
+}
+
+export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterSet {
+  return new Map(
+    Object.entries(registers).map(([key, { version, bytes }]) => [
+      key,
+      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
+    ]),
+  );
+}
+
+/** Returns the base's registers, with the deployments and rules that these records contain. */
+export async function readRegistersAt(source: Source, records: readonly RecordRef[]): Promise<RegisterSet> {
+  const { bases, base } = source;
+  const registers = new Map(listRegisters(base));
+  for (const { logId, lsn } of records) {
+    const log = base.logs.find((one) => one.logId === logId);
+    const record = log && (await readRecord(source, log, lsn));
+    const register = record && decodeRecord(record.body)?.register;
+    if (register === undefined)
+      throw new DrError('E_BAD_DATA', {
+        message: `Record ${lsn} of log ${logId} does not contain the deployments or the rules that the plan expects.`,
+        hint: 'Plan again.',
+        context: { key: bases.refOf(base).key },
+      });
+    registers.set(register.key, register.value);
+  }
+  return registers;
+}
+
+/** For a plan of an earlier release, which names a backup of the registers instead of records. */
+export async function readRegistersFromBackup(
+  backups: SetBackups,
+  base: Base,
+  key: string,
+): Promise<RegisterSet> {
+  const registers = new Map(listRegisters(base));
+  const ref = (await backups.list(BigInt(base.cluster.fingerprint))).find((one) => one.key === key);
+  const item = ref === undefined ? { problem: 'It is missing.' } : await backups.read(ref);
+  if ('problem' in item)
+    throw new DrError('E_BAD_DATA', {
+      message: describeDamage({ key, problem: item.problem }).message,
+      context: { key },
+    });
+  for (const name of [SCHEMA, RULES]) {
+    const later = item.document.set.get(name);
+    if (later !== undefined && later.version > (registers.get(name)?.version ?? 0))
+      registers.set(name, later);
+  }
+  return registers;
+}

@@ -1,0 +1,60 @@
+import { z } from 'zod';
+import { decodeJson } from '../../../core/codec/chain.ts';
+import { listed, type Repository } from '../../../repository/repository.ts';
+import { readOrigin, writeOrigin } from '../../../repository/restate/bases/origins.ts';
+import { withMethods } from '../../../system/ports.ts';
+
+/**
+ * A restored cluster is *unlisted* if the repository knows nothing of it: it is a copy, or it was restored with keys that
+ * may only read the repository. The restore then describes it in its snapshot destination. A cluster that is not a copy
+ * also leaves its origin there, until a backup moves that origin into the repository.
+ */
+
+const PREFIX = 'vlog-dr/restored/';
+const ORIGIN_KEY = /^restate-bases\/\d+\/origin\.json$/;
+
+const unlistedSchema = z.object({ schemaVersion: z.literal(1), addresses: z.array(z.string()) });
+
+export async function writeUnlisted(
+  destination: Repository,
+  fingerprint: bigint,
+  addresses: readonly string[],
+): Promise<void> {
+  const document = JSON.stringify({ schemaVersion: 1, addresses });
+  await destination.put(`${PREFIX}${fingerprint}.json`, Buffer.from(document));
+}
+
+/** Returns the addresses of an unlisted cluster's nodes, or `undefined` if the destination does not describe it. */
+export async function readUnlisted(
+  destination: Repository,
+  fingerprint: bigint,
+): Promise<readonly string[] | undefined> {
+  const bytes = await destination.get(`${PREFIX}${fingerprint}.json`);
+  const decoded = bytes && decodeJson(unlistedSchema, new TextDecoder().decode(bytes));
+  return decoded?.ok ? decoded.value.addresses : undefined;
+}
+
+export function listUnlisted(destination: Repository): Promise<bigint[]> {
+  return listed(destination, PREFIX, (key) => {
+    const digits = /\/(\d{1,20})\.json$/.exec(key)?.[1];
+    return digits === undefined ? undefined : BigInt(digits);
+  });
+}
+
+/** Copies the origins that restores have left in the destination into the repository. Idempotent. */
+export async function publishOrigins(destination: Repository, repository: Repository): Promise<void> {
+  for (const fingerprint of await listUnlisted(destination)) {
+    const origin = await readOrigin(destination, fingerprint);
+    if (origin === undefined) continue;
+    const { schemaVersion: _version, kind: _kind, digest: _digest, ...fields } = origin;
+    await writeOrigin(repository, fields);
+  }
+}
+
+/** A view of the repository that also has the origins that are still waiting in the destination. */
+export function withUnlistedOrigins(repository: Repository, destination: Repository): Repository {
+  return withMethods(repository, {
+    get: async (key) =>
+      (await repository.get(key)) ?? (ORIGIN_KEY.test(key) ? await destination.get(key) : undefined),
+  });
+}

@@ -1,0 +1,173 @@
+import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
+import type { PlacedMember } from '../../core/placement/members.ts';
+import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
+import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin.ts';
+import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
+import { OLD_METASTORE_DESTROYED } from '../consent.ts';
+import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
+
+/** The existing members, the survivor from which the new cluster is created, and the target number of members. */
+interface Standing {
+  readonly engine: 'etcd' | 'zookeeper' | 'file';
+  readonly members: readonly MemberStatus[];
+  readonly serving: readonly MemberStatus[];
+  readonly chosen: SurvivorSource | undefined;
+  readonly growTo: number;
+}
+
+export type Placement = Pick<NewMetaStore, 'serving' | 'additions'> &
+  Partial<Pick<NewMetaStore, 'first' | 'servingClusterId'>>;
+
+/**
+ * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other members.
+ */
+export function placeMembers(
+  { members, serving, chosen, engine, growTo }: Standing,
+  start: NewMetaStore['start'],
+): Placement {
+  if (engine === 'file') return { serving: [], additions: [] };
+  const configs = members.map(toMemberConfig);
+  if (start === 'running') {
+    const peers = new Set(serving.flatMap((one) => one.peers));
+    const strangers = configs.filter(({ peerUrl }) => !peers.has(peerUrl));
+    const clusterId = serving[0]?.clusterId;
+    const members = configs.filter(({ peerUrl }) => peers.has(peerUrl));
+    return {
+      serving: serving.map(toMemberConfig),
+      ...(clusterId !== undefined && { servingClusterId: clusterId }),
+      additions: additionsTo(members, strangers, Math.max(0, growTo - peers.size)),
+    };
+  }
+  const own = chosen?.origin === 'member' ? configs.find(({ name }) => name === chosen.name) : undefined;
+  const byData = configs.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
+  const first = own ?? byData ?? configs[0];
+  if (first === undefined) throw new Error('the etcd has no members');
+  const others = configs.filter((one) => one !== first);
+  return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
+}
+
+/** Spreads the new members over regions and zones. Ties are broken by the order in the configuration. */
+function additionsTo(
+  members: readonly MemberConfig[],
+  candidates: readonly MemberConfig[],
+  count: number,
+): MemberConfig[] {
+  const placed = new Map([...members, ...candidates].map((place) => [place.name, place]));
+  const byName = (configs: readonly MemberConfig[]) => configs.map(placedMember);
+  const chosen = chooseMembers(byName(candidates), members.length + count, byName(members));
+  return chosen.slice(members.length).flatMap(({ id }) => placed.get(id) ?? []);
+}
+
+export function placedMember({ name: id, location }: MemberConfig): PlacedMember {
+  return { id, exists: true, ...(location !== undefined && { location }) };
+}
+
+function toMemberConfig({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberStatus): MemberConfig {
+  return memberConfigSchema.parse({
+    name,
+    clientUrl,
+    peerUrl,
+    ...(dataDir !== undefined && { dataDir }),
+    ...(location !== undefined && { location }),
+    ...(tls !== undefined && { tls }),
+  });
+}
+
+export function describeMember(member: MemberStatus, serving: readonly MemberStatus[]): PlannedMember {
+  const { state, clusterId, memberId, revision, detail, ended, peers, isVoter } = member;
+  const current = serving[0]?.clusterId;
+  return {
+    ...toMemberConfig(member),
+    state,
+    old: current !== undefined && clusterId !== undefined && clusterId !== current,
+    ...(clusterId !== undefined && { clusterId }),
+    ...(memberId !== undefined && { memberId }),
+    ...(revision !== undefined && { revision }),
+    ...(ended !== undefined && { ended }),
+    ...(isVoter !== undefined && { isVoter }),
+    ...(detail !== undefined && { detail }),
+    ...(peers.length > 0 && { peers }),
+  };
+}
+
+export function describeSurvivor<Registers>(
+  { origin, name, contents, problem }: FoundSurvivor | FoundSet,
+  registers: Registers,
+  chosen: boolean,
+): PlannedRemains & { readonly registers: Registers } {
+  const unreadable = problem === undefined ? [] : [problem.endsWith('.') ? problem : `${problem}.`];
+  return {
+    origin,
+    name,
+    ...(contents !== undefined && { engine: contents.engine }),
+    ...(contents?.revision !== undefined && { revision: contents.revision }),
+    otherKeys: contents?.otherKeys ?? 0,
+    registers,
+    chosen,
+    problems: [...unreadable, ...(contents?.problems ?? [])],
+  };
+}
+
+/** Returns the problems that the operator should know about before confirming. */
+export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): string[] {
+  return [
+    ...(given.includes(OLD_METASTORE_DESTROYED) ? [] : livingMajority(made)),
+    // An unusable survivor may hold data that exists nowhere else.
+    ...made.survivors.flatMap(({ name, engine, problems }) =>
+      engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
+    ),
+    ...made.survivors.flatMap(({ name, chosen, otherKeys }) =>
+      chosen && otherKeys > 0
+        ? [
+            `${otherKeys} keys of other applications in this ${made.engine === 'zookeeper' ? 'ensemble' : 'etcd'} are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
+          ]
+        : [],
+    ),
+  ];
+}
+
+/**
+ * Returns the members that form a majority and could still serve. They are either unreachable, perhaps only from this
+ * machine, or reachable without a leader and able to elect one. A reachable minority proves nothing, because it may be
+ * the side that is cut off.
+ */
+export function mayServeElsewhere({
+  members,
+  start,
+}: Pick<NewMetaStore, 'members' | 'start'>): readonly Voter[] {
+  if (start === 'running') return [];
+  const voters = listVoters(members.filter(({ isVoter }) => isVoter !== false));
+  const silent = voters.filter(({ state, ended }) => state === 'silent' && ended !== true);
+  const leaderless = voters.filter(({ state }) => state === 'alone');
+  return [silent, leaderless].find((some) => isMajority(some.length, voters.length)) ?? [];
+}
+
+type Voter = Pick<PlannedMember, 'name' | 'state' | 'ended'>;
+
+/**
+ * The voting members according to etcd's own member list. The configuration may name more or fewer, and is used only if no member
+ * answers, or if its peer URLs are not the ones that etcd knows.
+ */
+function listVoters(members: readonly PlannedMember[]): readonly Voter[] {
+  const answering = members.filter(({ peers }) => peers !== undefined);
+  const peerUrls = new Set(answering.flatMap(({ peers = [] }) => peers));
+  if (answering.length === 0 || answering.some(({ peerUrl }) => !peerUrls.has(peerUrl))) return members;
+  const unconfigured = [...peerUrls].filter((url) => !members.some(({ peerUrl }) => peerUrl === url));
+  return [
+    ...members.filter(({ peerUrl }) => peerUrls.has(peerUrl)),
+    ...unconfigured.map((url): Voter => ({ name: url, state: 'silent' })),
+  ];
+}
+
+function livingMajority(made: NewMetaStore): string[] {
+  const living = mayServeElsewhere(made);
+  if (living.length === 0) return [];
+  const names = living.map(({ name }) => name).join(', ');
+  if (living.every(({ state }) => state === 'alone'))
+    return [
+      `${names} are reachable and form a majority, but have no leader. They may elect one at any moment, in which case nothing is lost. Check whether they can reach each other. Only if they cannot be repaired, stop their processes, and confirm that with --old-metastore-destroyed; --yes is not enough.`,
+    ];
+  return [
+    `${names} are unreachable from this machine, and form a majority. They may still be running and serving other clients, which would continue to use the old registers. Check from another machine, stop or isolate their processes, and then confirm that with --old-metastore-destroyed; --yes is not enough.`,
+  ];
+}

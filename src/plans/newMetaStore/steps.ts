@@ -1,0 +1,155 @@
+import type { z } from 'zod';
+import type { MemberConfig } from '../../config/members.ts';
+import { DrError } from '../../core/errors.ts';
+import {
+  type MemberStatus,
+  type MetaStoreAdmin,
+  type StartedMember,
+  startedMemberSchema,
+} from '../../engines/metastore/admin.ts';
+import type { Closable } from '../../engines/metastore/etcd/options.ts';
+import type { Reporter } from '../../system/ports.ts';
+import type { Journal } from '../runs/journal.ts';
+import { StepResult, type Steps, stepResult } from '../steps.ts';
+import { isolatedSchema, type NewMetaStore } from './schema.ts';
+
+export interface EtcdContext<Registers extends Closable> {
+  readonly admin: MetaStoreAdmin<Registers, unknown>;
+  readonly made: NewMetaStore;
+  readonly journal: Journal;
+  readonly reporter: Reporter;
+}
+
+/** Writes the registers. It journals its own steps, because the cluster on loopback survives a crash. */
+interface Filling<Context, Registers, T> {
+  readonly steps: Steps<never>;
+  readonly schema: z.ZodType<T>;
+  run(context: Context, into: Registers): Promise<T>;
+}
+
+export interface NewEtcdResult<T> {
+  readonly filled: T;
+  readonly serving: readonly MemberConfig[];
+  readonly clusterId: string;
+  /** Data directories that were moved aside: nothing is deleted. */
+  readonly moved: readonly StartedMember[];
+}
+
+/** `copy` saves every survivor before any other step runs, so that the later steps can be retried from the copies. */
+export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context: Context) => Promise<T>) {
+  const readable = survivors.filter(({ engine }) => engine !== undefined).map(({ name }) => name);
+  const describe = `Copy the surviving data of the old MetaStore (${readable.join(', ')}). The originals are not changed.`;
+  return readable.length > 0 && { name: 'copy survivors', describe, run: copy };
+}
+
+/**
+ * The registers are written to a new single-member cluster on loopback. Old members and clients cannot reach it, so a
+ * failure at that stage changes nothing. The new cluster then replaces an old member, and the other members are added
+ * one at a time. If members are already serving, the registers are written to them directly.
+ */
+export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
+  { engine, start, first, additions }: NewMetaStore,
+  filling: Filling<Context, Registers, T>,
+): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
+  const isolated = new StepResult(
+    isolatedSchema.extend({ value: filling.schema }) as z.ZodType<{ value: T; clusterId: string }>,
+  );
+  const product = engine === 'zookeeper' ? 'ZooKeeper' : 'etcd';
+  const opened = stepResult(startedMemberSchema);
+  const added = additions.map((member) => ({ member, started: stepResult(startedMemberSchema) }));
+  const servingWith = ({ made }: Context, count: number) => [
+    ...(made.first ? [made.first] : made.serving),
+    ...additions.slice(0, count),
+  ];
+  const fillInPlace = async (context: Context): Promise<void> => {
+    const registers = context.admin.registers(context.made.serving);
+    const value = await filling.run(context, registers).finally(() => registers.close());
+    isolated.optional = { value, clusterId: context.made.servingClusterId ?? '' };
+  };
+  return {
+    steps: [
+      start === 'running'
+        ? { inner: filling.steps, run: fillInPlace }
+        : isolated.from({
+            name: 'reconcile on loopback',
+            describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : `Start an empty ${product}`} as a new one-member cluster on private loopback ports, and run these steps against it:`,
+            inner: filling.steps,
+            run: (context) =>
+              context.admin.isolated(toNewCluster(context), (into) => filling.run(context, into)),
+          }),
+      start !== 'running' &&
+        opened.from({
+          name: 'open to clients',
+          describe: `Stop any old ${product} on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
+          run: (context) =>
+            context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
+        }),
+      ...added.map(({ member, started }, index) =>
+        started.from<Context>({
+          name: `add ${member.name}`,
+          describe:
+            engine === 'zookeeper'
+              ? `Stop any old ZooKeeper on ${member.name} (${member.clientUrl}), move its data aside, and start it with the new data.`
+              : `Add ${member.name} (${member.clientUrl}) as a non-voting member until it has caught up. Any old etcd there is stopped, and its data is moved aside.`,
+          run: async (context) => {
+            const stage = context.reporter.stage(`add ${member.name}`);
+            const to = {
+              runId: context.journal.runId,
+              clusterId: isolated.value.clusterId,
+              through: servingWith(context, index),
+            };
+            const result = await context.admin.add(member, to);
+            stage.done(engine === 'zookeeper' ? 'started' : 'serves');
+            return result;
+          },
+        }),
+      ),
+    ],
+    result: (context) => ({
+      filled: isolated.value.value,
+      clusterId: isolated.value.clusterId,
+      serving: servingWith(context, additions.length),
+      moved: [opened, ...added.map(({ started }) => started)].flatMap(({ optional }) => optional ?? []),
+    }),
+  };
+}
+
+export const VERIFY_MEMBERS = {
+  name: 'verify members',
+  describe: 'Query every member, and check that the registers can be written.',
+};
+
+function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
+  const { first, token, survivors } = made;
+  if (first === undefined) throw new Error('a new cluster must have a first member');
+  const from = survivors.find(({ chosen }) => chosen);
+  const { runId } = journal;
+  return { runId, token, first, ...(from && { from: { origin: from.origin, name: from.name } }) };
+}
+
+/**
+ * Throws `E_UNREACHABLE` if an expected member is not serving the new cluster. `strangers` has a warning for each other
+ * member that still responds.
+ */
+export async function membersThatServe(
+  admin: Pick<MetaStoreAdmin, 'observe'>,
+  expected: { readonly serving: readonly MemberConfig[]; readonly clusterId: string },
+): Promise<{ readonly members: readonly MemberStatus[]; readonly strangers: readonly string[] }> {
+  const names = new Set(expected.serving.map(({ name }) => name));
+  const observed = await admin.observe();
+  const members = observed.filter(({ name }) => names.has(name));
+  const ill = members.filter((one) => one.state !== 'serves' || one.clusterId !== expected.clusterId);
+  if (ill.length > 0)
+    throw new DrError('E_UNREACHABLE', {
+      message: `${ill.map(({ name, detail }) => `${name}: ${detail ?? 'belongs to another cluster'}`).join('; ')}. The new cluster holds the registers, but these members do not serve them.`,
+      hint: 'Check the logs of these members, and resume the run. Completed steps are not repeated.',
+    });
+  const others = observed.filter((one) => one.state !== 'silent' && !names.has(one.name));
+  return {
+    members,
+    strangers: others.map(
+      ({ name, clientUrl }) =>
+        `${name} at ${clientUrl} is still running, but is not part of the new cluster: stop it.`,
+    ),
+  };
+}

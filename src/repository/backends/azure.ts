@@ -1,0 +1,220 @@
+import { createHash } from 'node:crypto';
+import {
+  type BlobRequestConditions,
+  BlobServiceClient,
+  type ContainerClient,
+  StorageSharedKeyCredential,
+} from '@azure/storage-blob';
+import { messageOf, PortError } from '../../core/errors.ts';
+import { errorCodes, isOverheard } from '../../system/network.ts';
+import type { Repository } from '../repository.ts';
+import { parseBucketAddress } from './bucketAddress.ts';
+import type { StoreFailure } from './bucketFailures.ts';
+import {
+  type BucketClient,
+  type BucketOptions,
+  BucketRepository,
+  type ByteRange,
+  type Page,
+  type Upload,
+} from './bucketRepository.ts';
+import { missingCredentials, selectEnvironment } from './credentials.ts';
+import { type Attempt, readChunks, streamUpload } from './progress.ts';
+
+/** `BucketRepository` does the retrying, because it must know whether an earlier attempt may have succeeded. */
+const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
+
+/** Opens `az://container/prefix` without contacting the server. The account and credentials come from the environment. */
+export async function openAzureRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
+  const address = parseBucketAddress('az', url);
+  const { service, authenticate = async () => {} } = await connect(address.url, options);
+  const client = new AzureClient(service.getContainerClient(address.bucket), authenticate);
+  return new BucketRepository(client, address, options);
+}
+
+/** Accepts the variable names of both the Azure CLI and Restate, so that one environment serves all three. */
+async function connect(
+  url: string,
+  { endpoint: configuredEndpoint, credentials }: BucketOptions,
+): Promise<{ service: BlobServiceClient; authenticate?: () => Promise<void> }> {
+  const env = selectEnvironment(credentials);
+  const refuse = (message: string) => new PortError('denied', { subject: `open ${url}`, message });
+  const connectionString = env.AZURE_STORAGE_CONNECTION_STRING;
+  if (connectionString && configuredEndpoint === undefined) {
+    try {
+      return { service: BlobServiceClient.fromConnectionString(connectionString, PIPELINE) };
+    } catch {
+      throw refuse('AZURE_STORAGE_CONNECTION_STRING is not a valid connection string');
+    }
+  }
+  const namedAccount = env.AZURE_STORAGE_ACCOUNT_NAME || env.AZURE_STORAGE_ACCOUNT;
+  const endpoint = configuredEndpoint ?? (namedAccount && `https://${namedAccount}.blob.core.windows.net`);
+  if (!endpoint || !URL.canParse(endpoint))
+    throw refuse(
+      `the storage account is unknown. Set \`endpoint\` or ${credentials?.envPrefix ?? ''}AZURE_STORAGE_ACCOUNT_NAME`,
+    );
+
+  const key =
+    env.AZURE_STORAGE_ACCOUNT_KEY ||
+    env.AZURE_STORAGE_ACCESS_KEY ||
+    env.AZURE_STORAGE_KEY ||
+    /AccountKey=([^;]+)/.exec(connectionString ?? '')?.[1];
+  if (key) {
+    const credential = new StorageSharedKeyCredential(findAccount(endpoint) ?? namedAccount ?? '', key);
+    return { service: new BlobServiceClient(endpoint, credential, PIPELINE) };
+  }
+  // Unlike a key, which only signs requests, a token is sent as it is.
+  if (isOverheard(endpoint)) throw refuse('tokens are sent only over HTTPS. Use an https endpoint');
+  const sas = env.AZURE_STORAGE_SAS_TOKEN || env.AZURE_STORAGE_SAS_KEY;
+  if (sas)
+    return { service: new BlobServiceClient(`${endpoint}?${sas.replace(/^\?/, '')}`, undefined, PIPELINE) };
+
+  const { ClientSecretCredential, DefaultAzureCredential } = await import('@azure/identity');
+  const { AZURE_TENANT_ID: tenant, AZURE_CLIENT_ID: client, AZURE_CLIENT_SECRET: secret } = env;
+  const envPrefix = credentials?.envPrefix;
+  const principal =
+    envPrefix && tenant && client && secret ? new ClientSecretCredential(tenant, client, secret) : undefined;
+  if (envPrefix !== undefined && principal === undefined)
+    throw missingCredentials(url, envPrefix, [
+      'AZURE_STORAGE_ACCOUNT_KEY (or a SAS token or a service principal)',
+    ]);
+  const credential = principal ?? new DefaultAzureCredential();
+  return {
+    service: new BlobServiceClient(endpoint, credential, PIPELINE),
+    authenticate: async () => void (await credential.getToken('https://storage.azure.com/.default')),
+  };
+}
+
+/** Azure has the account in the host name, and its emulator has it in the path. A custom domain has neither. */
+function findAccount(endpoint: string): string | undefined {
+  const { hostname, pathname } = new URL(endpoint);
+  return pathname.split('/')[1] || /^([a-z0-9]+)\.(?:[^.]+\.)?blob\./.exec(hostname)?.[1];
+}
+
+/** The codes with which Azure refuses to create a blob that exists. */
+const EXISTS = /^(BlobAlreadyExists|ConditionNotMet|BlobImmutableDueTo\w+)$/;
+
+class AzureClient implements BucketClient {
+  readonly #container: ContainerClient;
+  readonly authenticate: () => Promise<void>;
+
+  constructor(container: ContainerClient, authenticate: () => Promise<void>) {
+    this.#container = container;
+    this.authenticate = authenticate;
+  }
+
+  async create(name: string, bytes: Buffer, attempt: Attempt): Promise<'created' | 'exists'> {
+    try {
+      await this.#upload(name, bytes, attempt, { ifNoneMatch: '*' });
+      return 'created';
+    } catch (error) {
+      if (EXISTS.test(this.describe(error).name)) return 'exists';
+      throw error;
+    }
+  }
+
+  replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
+    return this.#upload(name, bytes, attempt, {});
+  }
+
+  async stagePart(upload: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
+    await this.#container
+      .getBlockBlobClient(upload.name)
+      .stageBlock(blockId(upload, index), () => streamUpload([bytes], attempt), bytes.length, {
+        abortSignal: attempt.signal,
+        transactionalContentMD5: createHash('md5').update(bytes).digest(),
+      });
+  }
+
+  async joinParts(upload: Upload, count: number, { signal }: Attempt): Promise<void> {
+    const blocks = Array.from({ length: count }, (_, index) => blockId(upload, index));
+    await this.#container.getBlockBlobClient(upload.name).commitBlockList(blocks, { abortSignal: signal });
+  }
+
+  read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined> {
+    return this.#unlessMissing(async () => {
+      const { readableStreamBody: body } = await this.#container
+        .getBlobClient(name)
+        .download(range?.from, range?.length, { abortSignal: attempt.signal, maxRetryRequests: 0 });
+      if (body === undefined) throw new Error('the response has no body');
+      return Buffer.concat(await readChunks(body, attempt));
+    });
+  }
+
+  async list(prefix: string, token: string | undefined, { signal, progress }: Attempt): Promise<Page> {
+    // A page can have several megabytes. The SDK passes `requestOptions` on to its HTTP client.
+    const options = { prefix, abortSignal: signal, requestOptions: { onDownloadProgress: () => progress() } };
+    const pages = this.#container
+      .listBlobsFlat(options)
+      .byPage(token === undefined ? {} : { continuationToken: token });
+    for await (const { segment, continuationToken } of pages)
+      return { names: segment.blobItems.map(({ name }) => name), next: continuationToken || undefined };
+    return { names: [], next: undefined };
+  }
+
+  async remove(name: string, { signal }: Attempt): Promise<void> {
+    await this.#unlessMissing(() => this.#container.getBlobClient(name).delete({ abortSignal: signal }));
+  }
+
+  modifiedAt(name: string, { signal }: Attempt): Promise<number | undefined> {
+    return this.#unlessMissing(async () => {
+      const { lastModified } = await this.#container
+        .getBlobClient(name)
+        .getProperties({ abortSignal: signal });
+      return lastModified?.getTime();
+    });
+  }
+
+  async findProblems({ signal }: Attempt): Promise<string[]> {
+    // Not every role may read the account's properties, and the repository works without them.
+    const account = await this.#container.getAccountInfo({ abortSignal: signal }).catch(() => undefined);
+    return account?.isHierarchicalNamespaceEnabled === true
+      ? [
+          'The storage account has a hierarchical namespace, so it lists directories and uses a different order. Use an account without one.',
+        ]
+      : [];
+  }
+
+  describe(error: unknown): StoreFailure {
+    const { statusCode: status, code, details } = error as AzureError;
+    // The response to a HEAD request has no body, so its error code is only in a header.
+    const name = status === undefined ? 'Error' : (code ?? details?.errorCode ?? 'RestError');
+    return { name, message: messageOf(error).split('\n')[0] ?? '', status, codes: errorCodes(error) };
+  }
+
+  /** The server verifies the MD5 before it stores the blob. */
+  async #upload(
+    name: string,
+    bytes: Buffer,
+    attempt: Attempt,
+    conditions: BlobRequestConditions,
+  ): Promise<void> {
+    await this.#container
+      .getBlockBlobClient(name)
+      .upload(() => streamUpload([bytes], attempt), bytes.length, {
+        abortSignal: attempt.signal,
+        conditions,
+        blobHTTPHeaders: { blobContentMD5: createHash('md5').update(bytes).digest() },
+      });
+  }
+
+  async #unlessMissing<T>(request: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await request();
+    } catch (error) {
+      if (this.describe(error).name === 'BlobNotFound') return undefined;
+      throw error;
+    }
+  }
+}
+
+/** All block ids of a blob must have the same length. */
+function blockId({ id }: Upload, index: number): string {
+  return Buffer.from(`${id}-${String(index).padStart(5, '0')}`).toString('base64');
+}
+
+interface AzureError {
+  readonly statusCode?: number;
+  readonly code?: string;
+  readonly details?: { readonly errorCode?: string };
+}

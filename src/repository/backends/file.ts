@@ -1,0 +1,226 @@
+import { randomUUID } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { DrError, messageOf, PortError } from '../../core/errors.ts';
+import { mapAhead } from '../../system/concurrency.ts';
+import {
+  createFile,
+  exists,
+  fileFailure,
+  isFileError,
+  makeDirectory,
+  replaceFile,
+} from '../../system/durableFile.ts';
+import {
+  isRepositoryKey,
+  type ObjectPart,
+  probeRepository,
+  type Repository,
+  type RepositoryGuarantees,
+} from '../repository.ts';
+
+/**
+ * The directory in which files are written before they get their names. It is on the same file system, and is never
+ * listed.
+ */
+const TEMPORARY = '.tmp';
+
+/**
+ * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name exists.
+ */
+class FileRepository implements Repository {
+  readonly url: string;
+  readonly #dir: string;
+
+  /** Use `openFileRepository`. */
+  constructor(dir: string) {
+    this.#dir = dir;
+    this.url = `file://${dir}`;
+  }
+
+  putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
+    return this.#write(key, (path, linked) => {
+      const temporaryDir = join(this.#dir, TEMPORARY);
+      return createFile(path, bytes, { temporaryDir, linked });
+    });
+  }
+
+  async put(key: string, bytes: Uint8Array): Promise<void> {
+    await this.#write(key, (path) => replaceFile(path, bytes));
+  }
+
+  async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
+    await this.#write(key, (path) =>
+      replaceFile(
+        path,
+        mapAhead(parts, 2, (part) => part.read()),
+      ),
+    );
+  }
+
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.#read(key, (path) => readFile(path));
+  }
+
+  getRange(key: string, { from, length }: { from: number; length: number }): Promise<Uint8Array | undefined> {
+    return this.#read(key, (path) => buffer(createReadStream(path, { start: from, end: from + length - 1 })));
+  }
+
+  async #read(key: string, read: (path: string) => Promise<Uint8Array>): Promise<Uint8Array | undefined> {
+    try {
+      return await read(this.#pathOf(key));
+    } catch (error) {
+      if (!isFileError(error, 'ENOENT', 'ENOTDIR', 'EISDIR')) throw fileFailure(`get ${key}`, error);
+      await this.#assertExists(`get ${key}`);
+      return undefined;
+    }
+  }
+
+  async *list(prefix: string): AsyncIterable<string> {
+    await this.#assertExists(`list ${prefix}`);
+    // Start at the prefix's last directory. Descending from the root would read the names of all logs once for each
+    // log.
+    yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix);
+  }
+
+  async delete(key: string): Promise<void> {
+    try {
+      await unlink(this.#pathOf(key));
+    } catch (error) {
+      if (!isFileError(error, 'ENOENT', 'ENOTDIR')) throw fileFailure(`delete ${key}`, error);
+    }
+  }
+
+  probe(): Promise<RepositoryGuarantees> {
+    return probeRepository(this, `probe/${randomUUID()}`);
+  }
+
+  async storedAt(key: string): Promise<number | undefined> {
+    try {
+      return Math.floor((await stat(this.#pathOf(key))).mtimeMs);
+    } catch (error) {
+      if (isFileError(error, 'ENOENT', 'ENOTDIR')) return undefined;
+      throw fileFailure(`stat ${key}`, error);
+    }
+  }
+
+  async close(): Promise<void> {}
+
+  async #write<T>(key: string, write: (path: string, linked: () => void) => Promise<T>): Promise<T> {
+    const path = this.#pathOf(key);
+    let isVisible = false;
+    const linked = () => {
+      isVisible = true;
+    };
+    await this.#assertExists(`put ${key}`);
+    try {
+      await makeDirectory(dirname(path));
+      await this.#assertWithin(dirname(path));
+      return await write(path, linked);
+    } catch (error) {
+      const subject = `put ${key}`;
+      if (!isVisible) throw fileFailure(subject, error);
+      throw new PortError('outcomeUnknown', { subject, message: messageOf(error), cause: error });
+    }
+  }
+
+  /**
+   * Yields keys in ascending order, one directory at a time, so only the directories along one path are held in memory.
+   */
+  async *#below(parent: string, prefix: string): AsyncIterable<string> {
+    for (const name of await this.#names(parent)) {
+      const key = parent + name;
+      if (!key.startsWith(prefix)) continue;
+      if (name.endsWith('/')) yield* this.#below(key, prefix);
+      else yield key;
+    }
+  }
+
+  /** Directories end with `/`, so that they sort as their keys do: `a.b` before `a/b`. */
+  async #names(parent: string): Promise<string[]> {
+    try {
+      const entries = await readdir(join(this.#dir, parent), { withFileTypes: true });
+      const shown = entries.filter(({ name }) => name !== TEMPORARY && !/^\..*\.tmp$/.test(name));
+      return shown.map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name)).sort();
+    } catch (error) {
+      if (isFileError(error, 'ENOENT', 'ENOTDIR')) return [];
+      throw fileFailure(`list ${parent}`, error);
+    }
+  }
+
+  #pathOf(key: string): string {
+    if (!isRepositoryKey(key) || key.startsWith(TEMPORARY)) throw new Error(`not a repository key: ${key}`);
+    return join(this.#dir, key);
+  }
+
+  /**
+   * Refuses symbolic links, so that someone who can add names to the repository cannot redirect our writes elsewhere.
+   */
+  async #assertWithin(directory: string): Promise<void> {
+    const [root, location] = await Promise.all([realpath(this.#dir), realpath(directory)]);
+    if (location === join(root, relative(this.#dir, directory))) return;
+    const message = `${directory} is a symbolic link to ${location}; refusing to write through it`;
+    throw new PortError('denied', { subject: `put into ${directory}`, message });
+  }
+
+  /**
+   * A removed disk must not look like an empty repository. Even an empty repository contains its directory for
+   * temporary files.
+   */
+  async #assertExists(subject: string): Promise<void> {
+    if (await holdsSomething(this.#dir)) return;
+    throw new PortError('unavailable', { subject, message: `${this.#dir} does not exist` });
+  }
+}
+
+/**
+ * Opens `file:///dir`, and creates it unless `create` is false. In that case a missing directory is not an error yet.
+ * Each call fails with `unavailable` instead, so that a lost repository does not block a recovery.
+ */
+export async function openFileRepository(
+  url: string,
+  options: { readonly create?: boolean } = {},
+): Promise<FileRepository> {
+  const dir = directoryOf(url);
+  try {
+    const isThere = options.create !== false || (await readdir(dir).catch(() => undefined)) !== undefined;
+    if (isThere) await makeDirectory(join(dir, TEMPORARY));
+  } catch (error) {
+    // A copy on a read-only medium may lack the temporary directory and still be complete.
+    if (!(await holdsSomething(dir))) throw fileFailure(`open ${url}`, error);
+  }
+  return new FileRepository(dir);
+}
+
+async function holdsSomething(dir: string): Promise<boolean> {
+  // Looking up one name is several times as fast as reading the directory, and most calls need this check.
+  if (await exists(join(dir, TEMPORARY))) return true;
+  return ((await readdir(dir).catch(() => undefined)) ?? []).length > 0;
+}
+
+/**
+ * Whether a file repository was never created at this address. An unmounted disk does not count, because its directory
+ * exists and is empty. For other kinds of repository this is false, because their own responses show it.
+ */
+export async function isNotMade(url: string): Promise<boolean> {
+  if (!/^file:/i.test(url)) return false;
+  return await stat(directoryOf(url)).then(
+    () => false,
+    (error: unknown) => isFileError(error, 'ENOENT'),
+  );
+}
+
+function directoryOf(url: string): string {
+  try {
+    return fileURLToPath(url).replace(/(?<=.)\/+$/, '');
+  } catch (cause) {
+    const shown = url.replace(/\/\/[^/]*@/, '//…@');
+    throw new DrError('E_CONFIG', {
+      message: `${shown} is not a valid repository address. Use the form file:///directory.`,
+      cause,
+    });
+  }
+}

@@ -1,0 +1,178 @@
+import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
+import { messageOf } from '../../../core/errors.ts';
+import { errorCodes, isOverheard } from '../../../system/network.ts';
+import type { Repository } from '../../repository.ts';
+import { parseBucketAddress } from '../bucketAddress.ts';
+import { type StoreFailure, toPortError } from '../bucketFailures.ts';
+import {
+  type BucketClient,
+  type BucketOptions,
+  BucketRepository,
+  type ByteRange,
+  type Page,
+  type Upload,
+} from '../bucketRepository.ts';
+import { missingCredentials, selectEnvironment } from '../credentials.ts';
+import { type Attempt, readChunks } from '../progress.ts';
+import { uploadToGcs } from './upload.ts';
+
+/** Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials. */
+export async function openGcsRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
+  const address = parseBucketAddress('gs', url);
+  const envPrefix = options.credentials?.envPrefix;
+  if (envPrefix !== undefined && !selectEnvironment(options.credentials).GOOGLE_APPLICATION_CREDENTIALS)
+    throw missingCredentials(address.url, envPrefix, ['GOOGLE_APPLICATION_CREDENTIALS']);
+  return new BucketRepository(new GcsClient(address.bucket, options), address, options);
+}
+
+/** Throws `PortError` if the rules cannot be read, which needs the permission `storage.buckets.get`. */
+export async function readGcsLifecycle(bucket: string, options: BucketOptions): Promise<LifecycleRule[]> {
+  return await new GcsClient(bucket, options).readLifecycle(options.requestTimeoutMs ?? 30_000);
+}
+
+const MAX_SOURCES = 32;
+
+class GcsClient implements BucketClient {
+  readonly #storage: Storage;
+  readonly #bucketName: string;
+  readonly #isAnonymous: boolean;
+
+  constructor(bucketName: string, { endpoint, credentials: own }: BucketOptions) {
+    const credentials = selectEnvironment(own).GOOGLE_APPLICATION_CREDENTIALS;
+    const emulator = process.env.STORAGE_EMULATOR_HOST;
+    // A plain HTTP endpoint is an emulator, which needs no token. It gets one only on loopback, and only if credentials
+    // are set explicitly.
+    this.#isAnonymous =
+      emulator !== undefined ||
+      (endpoint !== undefined && /^http:/i.test(endpoint) && (!credentials || isOverheard(endpoint)));
+    this.#bucketName = bucketName;
+    this.#storage = new Storage({
+      ...(endpoint !== undefined && { apiEndpoint: endpoint }),
+      ...(own?.envPrefix !== undefined && credentials !== undefined && { keyFilename: credentials }),
+      useAuthWithCustomEndpoint: !this.#isAnonymous,
+      retryOptions: { autoRetry: false },
+    });
+  }
+
+  async authenticate(): Promise<void> {
+    if (!this.#isAnonymous) await this.#storage.authClient.getAccessToken();
+  }
+
+  async create(name: string, bytes: Buffer, attempt: Attempt): Promise<'created' | 'exists'> {
+    try {
+      await this.#save(name, bytes, attempt, { ifAbsent: true });
+      return 'created';
+    } catch (error) {
+      if (this.describe(error).status === 412) return 'exists';
+      throw error;
+    }
+  }
+
+  replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
+    return this.#save(name, bytes, attempt, { ifAbsent: false });
+  }
+
+  stagePart({ temporary }: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
+    return this.replace(`${temporary}${index}`, bytes, attempt);
+  }
+
+  /** One request composes at most 32 objects, so more parts are first composed into intermediate objects. */
+  async joinParts({ name, temporary }: Upload, count: number, attempt: Attempt): Promise<void> {
+    const bucket = this.#bucket(attempt);
+    const names = Array.from({ length: count }, (_, index) => `${temporary}${index}`);
+    while (names.length > MAX_SOURCES) {
+      const joined = `${temporary}joined-${names.length}`;
+      await bucket.combine(names.splice(0, MAX_SOURCES, joined), joined);
+      attempt.progress();
+    }
+    await bucket.combine(names, name);
+  }
+
+  read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined> {
+    return this.#unlessMissing(name, attempt, async () => {
+      // Callers check everything that they read against its own digest.
+      const body = this.#bucket(attempt)
+        .file(name)
+        .createReadStream(
+          range === undefined
+            ? { validation: false }
+            : { start: range.from, end: range.from + range.length - 1 },
+        );
+      // The SDK throws an uncaught error if a response arrives for a destroyed stream. Until the response, its own
+      // timeout closes the connection.
+      body.once('response', () => {
+        const stop = () => setImmediate(() => body.destroy(new Error('the download stalled')));
+        if (attempt.signal.aborted) stop();
+        else attempt.signal.addEventListener('abort', stop);
+      });
+      return Buffer.concat(await readChunks(body, attempt));
+    });
+  }
+
+  async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
+    const [files, next] = await this.#bucket(attempt).getFiles({
+      prefix,
+      autoPaginate: false,
+      fields: 'items(name),nextPageToken',
+      ...(token !== undefined && { pageToken: token }),
+    });
+    return { names: files.map(({ name }) => name), next: (next as { pageToken?: string } | null)?.pageToken };
+  }
+
+  async remove(name: string, attempt: Attempt): Promise<void> {
+    await this.#unlessMissing(name, attempt, () => this.#bucket(attempt).file(name).delete());
+  }
+
+  modifiedAt(name: string, attempt: Attempt): Promise<number | undefined> {
+    return this.#unlessMissing(name, attempt, async () => {
+      // `updated` also changes with the metadata. `timeCreated` is the time at which this content was written.
+      const [{ timeCreated }] = await this.#bucket(attempt).file(name).getMetadata();
+      return timeCreated === undefined ? undefined : Date.parse(timeCreated);
+    });
+  }
+
+  async readLifecycle(timeoutMs: number): Promise<LifecycleRule[]> {
+    try {
+      const [{ lifecycle }] = await this.#bucket({ timeoutMs }).getMetadata();
+      return lifecycle?.rule ?? [];
+    } catch (error) {
+      throw toPortError('read the lifecycle rules', this.describe(error), { writes: false });
+    }
+  }
+
+  describe(error: unknown): StoreFailure {
+    const { code, errors } = error as { code?: unknown; errors?: readonly { reason?: string }[] };
+    const status = typeof code === 'number' ? code : undefined;
+    const name = status === undefined ? 'Error' : (errors?.[0]?.reason ?? 'ApiError');
+    return {
+      name,
+      message: messageOf(error).replace(/\s+/g, ' ').slice(0, 500),
+      status,
+      codes: errorCodes(error),
+    };
+  }
+
+  #save(name: string, bytes: Buffer, attempt: Attempt, { ifAbsent }: { ifAbsent: boolean }): Promise<void> {
+    const upload = { bucket: this.#bucketName, name, bytes, ifAbsent, isAnonymous: this.#isAnonymous };
+    return uploadToGcs(this.#storage, upload, attempt);
+  }
+
+  /** A missing bucket has the same status as a missing object. Unless the message is explicit, a listing decides. */
+  async #unlessMissing<T>(name: string, attempt: Attempt, request: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await request();
+    } catch (error) {
+      const { status, message } = this.describe(error);
+      if (status !== 404) throw error;
+      if (!message.includes('No such object')) await this.list(name, undefined, attempt);
+      return undefined;
+    }
+  }
+
+  /** The SDK takes no abort signal, so each request gets the attempt's timeout instead. */
+  #bucket({ timeoutMs }: Pick<Attempt, 'timeoutMs'>): Bucket {
+    const bucket = this.#storage.bucket(this.#bucketName);
+    bucket.interceptors.push({ request: (options) => ({ uri: '', ...options, timeout: timeoutMs }) });
+    return bucket;
+  }
+}

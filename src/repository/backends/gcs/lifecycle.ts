@@ -1,0 +1,25 @@
+import type { LifecycleRule as GcsRule } from '@google-cloud/storage';
+import type { LifecycleRule } from '../../checks/lifecycleRule.ts';
+import type { BucketOptions } from '../bucketRepository.ts';
+import { readGcsLifecycle } from './gcs.ts';
+
+export async function readGcsRules(bucket: string, options: BucketOptions): Promise<LifecycleRule[]> {
+  return (await readGcsLifecycle(bucket, options)).flatMap(convertGcsRule);
+}
+
+/** Conditions that only a replaced version, or an object with a custom time, can meet. */
+const NEVER_MET = [
+  'daysSinceNoncurrentTime',
+  'noncurrentTimeBefore',
+  'daysSinceCustomTime',
+  'customTimeBefore',
+] as const;
+
+/** Every storage class of Google Cloud can be read at once, so only deletion matters. */
+export function convertGcsRule({ action, condition }: GcsRule, index: number): LifecycleRule[] {
+  const { age, isLive, numNewerVersions = 0, matchesPrefix = [''] } = condition;
+  const isForOthers = isLive === false || numNewerVersions > 0 || NEVER_MET.some((name) => name in condition);
+  if (action.type !== 'Delete' || isForOthers) return [];
+  const when = age === undefined ? 'that meet its conditions' : `after ${age} days`;
+  return [{ name: `number ${index + 1}`, action: 'deletes', when, prefixes: matchesPrefix }];
+}

@@ -1,0 +1,38 @@
+import { GetBucketLifecycleConfigurationCommand, type LifecycleRule as S3Rule } from '@aws-sdk/client-s3';
+import type { LifecycleRule } from '../../checks/lifecycleRule.ts';
+import { createS3Client, type S3ClientOptions } from './client.ts';
+import { translate } from './failures.ts';
+
+/** An object in these classes must be restored, which takes hours, before it can be read. */
+const OFFLINE_CLASSES: readonly (string | undefined)[] = ['GLACIER', 'DEEP_ARCHIVE'];
+
+export async function readS3Rules(bucket: string, options: S3ClientOptions): Promise<LifecycleRule[]> {
+  const client = createS3Client(`s3://${bucket}`, options);
+  try {
+    const { Rules = [] } = await client.send(new GetBucketLifecycleConfigurationCommand({ Bucket: bucket }));
+    return Rules.flatMap(convertS3Rule);
+  } catch (error) {
+    if (error instanceof Error && error.name === 'NoSuchLifecycleConfiguration') return [];
+    throw translate('read the lifecycle rules', error, { writes: false });
+  } finally {
+    client.destroy();
+  }
+}
+
+/** A rule that selects tags never applies, because vlog-dr sets none. */
+export function convertS3Rule(rule: S3Rule, index: number): LifecycleRule[] {
+  const { ID: name = `number ${index + 1}`, Status, Filter, Expiration, Transitions = [] } = rule;
+  if (Status !== 'Enabled' || Filter?.Tag !== undefined || (Filter?.And?.Tags ?? []).length > 0) return [];
+  const prefixes = [Filter?.And?.Prefix ?? Filter?.Prefix ?? rule.Prefix ?? ''];
+  const transition = Transitions.find(({ StorageClass }) => OFFLINE_CLASSES.includes(StorageClass));
+  const actions = [
+    ['deletes', Expiration],
+    ['archives', transition],
+  ] as const;
+  return actions.flatMap(([action, time]) => {
+    if (time?.Days !== undefined) return [{ name, action, when: `after ${time.Days} days`, prefixes }];
+    return time?.Date
+      ? [{ name, action, when: `from ${time.Date.toISOString().slice(0, 10)} on`, prefixes }]
+      : [];
+  });
+}

@@ -1,0 +1,88 @@
+import { PutObjectRetentionCommand, type S3Client } from '@aws-sdk/client-s3';
+import { isPortError } from '../../../core/errors.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { LOCK_LEAD_MS, type Locks } from '../../repository.ts';
+import { serverTime } from './client.ts';
+import { DAY_MS, lockMode, type Retention, translate } from './failures.ts';
+import type { Lock, S3Versions } from './versions.ts';
+
+/**
+ * A lock is extended this far beyond the retention period, so that most backups need no request for it. This must stay
+ * below the extra day for which a prune leaves old backups alone.
+ */
+const SLACK_MS = DAY_MS / 2;
+const PARALLEL_REQUESTS = 16;
+const MAX_REMEMBERED = 100_000;
+
+interface S3LocksDeps {
+  readonly client: S3Client;
+  readonly versions: S3Versions;
+  readonly bucket: string;
+  readonly prefix: string;
+  readonly retention: Retention;
+}
+
+/** S3 locks each object version until its own date, which can be moved later but never earlier. */
+export class S3Locks implements Locks {
+  readonly #deps: S3LocksDeps;
+  /** For each key, a time until which the object is known to be locked. */
+  readonly #lockedUntil = new Map<string, number>();
+
+  constructor(deps: S3LocksDeps) {
+    this.#deps = deps;
+  }
+
+  async extend(keys: readonly string[]): Promise<void> {
+    await TaskPool.each([...new Set(keys)], PARALLEL_REQUESTS, async (key) => {
+      if ((this.#lockedUntil.get(key) ?? 0) >= this.#endOfPeriod() + LOCK_LEAD_MS) return;
+      const until = await this.#extendOne(this.#deps.prefix + key);
+      if (this.#lockedUntil.size >= MAX_REMEMBERED) this.#lockedUntil.clear();
+      if (until !== undefined) this.#lockedUntil.set(key, until);
+    });
+  }
+
+  async isLocked(key: string): Promise<boolean> {
+    const { versions, prefix } = this.#deps;
+    return (await versions.findRetained(await versions.history(prefix + key))) !== undefined;
+  }
+
+  /** Returns the end of the object's lock, or `undefined` if the object does not exist. */
+  async #extendOne(name: string): Promise<number | undefined> {
+    const { versions, retention } = this.#deps;
+    // If a delete marker or a later version hides the object, the hidden version is the one that reads return.
+    const hidden = await versions.findHidden(await versions.history(name));
+    const lock = await versions.readLock(name, hidden);
+    if (lock === undefined) return undefined;
+    const needed = this.#endOfPeriod() + LOCK_LEAD_MS;
+    if ((lock.until ?? 0) >= needed) return lock.until;
+    const until = this.#endOfPeriod() + SLACK_MS;
+    try {
+      await this.#setLock(name, { ...lock, mode: lockMode(retention), until });
+    } catch (error) {
+      if (!isPortError(error, 'denied')) throw error;
+      // Another writer may have set a later date meanwhile. A store may also refuse to change the mode of a lock.
+      const current = await versions.readLock(name, hidden);
+      if (current === undefined || (current.until ?? 0) >= needed) return current?.until;
+      if (current.mode === undefined || current.mode === lockMode(retention)) throw error;
+      await this.#setLock(name, { ...current, until });
+    }
+    return until;
+  }
+
+  async #setLock(name: string, { versionId, mode, until }: Lock & { readonly until: number }): Promise<void> {
+    const { client, bucket } = this.#deps;
+    const command = new PutObjectRetentionCommand({
+      Bucket: bucket,
+      Key: name,
+      VersionId: versionId,
+      Retention: { Mode: mode, RetainUntilDate: new Date(until) },
+    });
+    await client.send(command).catch((error: unknown) => {
+      throw translate(`extend the lock of ${name}`, error, { writes: true, locks: true });
+    });
+  }
+
+  #endOfPeriod(): number {
+    return serverTime(this.#deps.client) + this.#deps.retention.days * DAY_MS;
+  }
+}

@@ -1,0 +1,169 @@
+import { HeadObjectCommand, ListObjectVersionsCommand, type S3Client } from '@aws-sdk/client-s3';
+import { PortError } from '../../../core/errors.ts';
+import { Semaphore } from '../../../system/concurrency.ts';
+import { serverTime } from './client.ts';
+import { DAY_MS, isMissingKey, isUnsupported, translate } from './failures.ts';
+
+/** The metadata of objects that `put` writes. They are written without a lock, because they may be overwritten. */
+export const REPLACEABLE = { 'vlog-dr': 'replaceable' } as const;
+
+export interface Version {
+  readonly id: string | undefined;
+  readonly storedAt: number;
+  /** False if a later version or a delete marker hides this one. */
+  readonly isCurrent: boolean;
+}
+
+/** The stored versions of one object, oldest first. Delete markers are not included. */
+export interface History {
+  readonly name: string;
+  readonly versions: readonly Version[];
+}
+
+/** The lock of one version. Its mode and date are absent if it has none, or if the account may not read them. */
+export interface Lock {
+  readonly versionId: string | undefined;
+  readonly mode: 'COMPLIANCE' | 'GOVERNANCE' | undefined;
+  readonly until: number | undefined;
+  readonly isReplaceable: boolean;
+}
+
+/** Below the 50 connections of the S3 client. */
+export const PARALLEL_HEADS = 32;
+const MAX_REMEMBERED = 100_000;
+
+/**
+ * A follower writes several batches of records each second, and a lock of one is extended only within minutes. Listings
+ * therefore need not read the lock of every batch that a prune has deleted.
+ */
+const BATCH = /(^|\/)restate-records\/\d+\/\d{10}\/batches\//;
+
+/**
+ * Reads the versions in a bucket. Object Lock protects a version from being removed, but anyone with write access can
+ * still hide it behind a delete marker or a later version. A repository with retention therefore reads the oldest
+ * version that is still locked, whatever has been stored on top of it.
+ */
+export class S3Versions {
+  readonly #client: S3Client;
+  readonly #bucket: string;
+  readonly #retentionMs: number;
+  readonly #heads = new Semaphore(PARALLEL_HEADS);
+  /** The hidden versions whose locks have ended. Most of them were pruned, and every listing meets them again. */
+  readonly #unlocked = new Set<string>();
+  #isUnsupported = false;
+
+  constructor(client: S3Client, bucket: string, retentionMs: number) {
+    this.#client = client;
+    this.#bucket = bucket;
+    this.#retentionMs = retentionMs;
+  }
+
+  /** Whether the server has refused to list versions, for lack of permission or because it has no such request. */
+  get isUnsupported(): boolean {
+    return this.#isUnsupported;
+  }
+
+  /** Yields the objects under a prefix in ascending order. Yields nothing if versions cannot be listed. */
+  async *histories(prefix: string): AsyncIterable<History> {
+    let pending: { name: string; versions: Version[] } | undefined;
+    let marker: Marker | undefined = {};
+    for (let isFirst = true; marker !== undefined; isFirst = false) {
+      const page = await this.#page(prefix, marker, isFirst);
+      if (page === undefined) return;
+      for (const { Key: name = '', VersionId: id, LastModified, IsLatest } of page.Versions ?? []) {
+        // The versions of one object can span pages, so an object is complete only when the next one begins.
+        if (pending !== undefined && pending.name !== name) yield pending;
+        if (pending?.name !== name) pending = { name, versions: [] };
+        pending.versions.unshift({
+          id,
+          storedAt: LastModified?.getTime() ?? 0,
+          isCurrent: IsLatest === true,
+        });
+      }
+      const { IsTruncated, NextKeyMarker: KeyMarker, NextVersionIdMarker: VersionIdMarker } = page;
+      if (IsTruncated === true && KeyMarker === undefined)
+        throw new PortError('corrupt', { subject: 'list', message: 'a truncated page has no marker' });
+      marker = IsTruncated === true ? { KeyMarker, VersionIdMarker } : undefined;
+    }
+    if (pending !== undefined) yield pending;
+  }
+
+  async history(name: string): Promise<History> {
+    // The object itself sorts before all others whose names start with its name.
+    for await (const first of this.histories(name))
+      return first.name === name ? first : { name, versions: [] };
+    return { name, versions: [] };
+  }
+
+  /** Returns the version that retention protects, if something hides it. */
+  findHidden({ name, versions }: History): Promise<Version | undefined> {
+    return this.findRetained({ name, versions: versions.filter(({ isCurrent }) => !isCurrent) });
+  }
+
+  /** Returns the version that retention protects, if there is one. */
+  async findRetained({ name, versions }: History): Promise<Version | undefined> {
+    // A bucket without versioning calls its only version `null`. Such a version cannot be locked.
+    for (const version of versions.filter((one) => isVersioned(one) || !one.isCurrent)) {
+      const id = `${version.id} ${name}`;
+      const now = serverTime(this.#client);
+      const firstEnd = version.storedAt + this.#retentionMs;
+      if (this.#unlocked.has(id) || (BATCH.test(name) && firstEnd + DAY_MS < now)) continue;
+      const lock = await this.readLock(name, version);
+      // If the date of the lock is unknown, a write-once version counts as locked for the period after it was written.
+      const assumedEnd = lock?.isReplaceable === false && isVersioned(version) ? firstEnd : 0;
+      if ((lock?.until ?? assumedEnd) > now) return version;
+      if (this.#unlocked.size >= MAX_REMEMBERED) this.#unlocked.clear();
+      if (!version.isCurrent) this.#unlocked.add(id);
+    }
+    return undefined;
+  }
+
+  /** Reads the lock of a version, by default of the current one. Returns `undefined` if the version does not exist. */
+  async readLock(name: string, version?: Version): Promise<Lock | undefined> {
+    const command = new HeadObjectCommand({ Bucket: this.#bucket, Key: name, ...selectVersion(version) });
+    try {
+      const head = await this.#heads.take(() => this.#client.send(command));
+      return {
+        versionId: head.VersionId,
+        mode: head.ObjectLockMode,
+        until: head.ObjectLockRetainUntilDate?.getTime(),
+        isReplaceable: head.Metadata?.['vlog-dr'] === REPLACEABLE['vlog-dr'],
+      };
+    } catch (error) {
+      if (isMissingKey(error)) return undefined;
+      throw translate(`head ${name}`, error, { writes: false });
+    }
+  }
+
+  async #page(prefix: string, marker: Marker, isFirst: boolean) {
+    try {
+      const page = await this.#client.send(
+        new ListObjectVersionsCommand({ Bucket: this.#bucket, Prefix: prefix, ...marker }),
+      );
+      this.#isUnsupported = false;
+      return page;
+    } catch (error) {
+      if (!isFirst || !isUnsupported(error))
+        throw translate(`versions of ${prefix}`, error, { writes: false });
+      this.#isUnsupported = true;
+      return undefined;
+    }
+  }
+}
+
+interface Marker {
+  readonly KeyMarker?: string | undefined;
+  readonly VersionIdMarker?: string | undefined;
+}
+
+export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
+  return id !== undefined && id !== 'null';
+}
+
+/**
+ * Returns the version id only if the version is hidden, because requesting a specific version needs an extra
+ * permission.
+ */
+export function selectVersion(version: Version | undefined): { readonly VersionId?: string | undefined } {
+  return version === undefined || version.isCurrent ? {} : { VersionId: version.id };
+}

@@ -1,0 +1,118 @@
+import { PortError } from '../../core/errors.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import { withMethods } from '../../system/ports.ts';
+import { sameBytes } from '../documents.ts';
+import type { Repository } from '../repository.ts';
+import { type CheckedCluster, type Damage, openDamageReports } from './documents.ts';
+
+/** An object that a backup needs and that cannot be used. */
+export interface ObjectProblem {
+  readonly key: string;
+  readonly state: 'damaged' | 'missing';
+  /** A whole sentence. */
+  readonly problem: string;
+}
+
+export function describeProblem({ key, state, problem }: ObjectProblem): string {
+  return `${key} is ${state}. ${problem}`;
+}
+
+const PARALLEL_REQUESTS = 8;
+
+/**
+ * The objects whose content a follower has found to be damaged. A listing shows that an object is missing, but not that
+ * it is damaged, so this knowledge is stored in the repository for the commands that only list.
+ */
+export class KnownDamage {
+  /** The repository, as if the damaged objects did not exist. */
+  readonly intact: Repository;
+  readonly #repository: Repository;
+  readonly #objects = new Map<string, Damage[number]>();
+  #isSaved = true;
+
+  constructor(repository: Repository) {
+    this.#repository = repository;
+    this.intact = hideObjects(repository, {
+      has: (key) => this.#objects.has(key),
+      delete: (key) => this.forget(key),
+    });
+  }
+
+  static async read(repository: Repository, cluster: CheckedCluster): Promise<KnownDamage> {
+    const damage = new KnownDamage(repository);
+    await damage.load(cluster);
+    return damage;
+  }
+
+  get problems(): ObjectProblem[] {
+    return [...this.#objects.values()].map(({ key, problem }) => ({ key, state: 'damaged', problem }));
+  }
+
+  /** Reads the stored report unless there are unsaved changes, and forgets objects that were replaced or deleted. */
+  async load(cluster: CheckedCluster): Promise<void> {
+    if (this.#isSaved) {
+      const stored = (await openDamageReports(this.#repository, cluster).newest()) ?? [];
+      this.#objects.clear();
+      for (const object of stored) this.#objects.set(object.key, object);
+    }
+    await TaskPool.each([...this.#objects.values()], PARALLEL_REQUESTS, async ({ key, storedAt }) => {
+      if ((await this.#repository.storedAt?.(key)) !== storedAt) this.forget(key);
+    });
+  }
+
+  async save(cluster: CheckedCluster, now: number): Promise<void> {
+    if (this.#isSaved) return;
+    await openDamageReports(this.#repository, cluster).add([...this.#objects.values()], now);
+    this.#isSaved = true;
+  }
+
+  async add(key: string, problem: string): Promise<void> {
+    if (this.#objects.has(key)) return;
+    const storedAt = await this.#repository.storedAt?.(key);
+    this.#objects.set(key, { key, problem, ...(storedAt !== undefined && { storedAt }) });
+    this.#isSaved = false;
+  }
+
+  forget(key: string): void {
+    if (this.#objects.delete(key)) this.#isSaved = false;
+  }
+}
+
+/** Returns the repository for a new backup, which must write the damaged objects again instead of reusing them. */
+export async function withoutKnownDamage(
+  repository: Repository,
+  cluster: CheckedCluster | undefined,
+): Promise<Repository> {
+  return cluster === undefined ? repository : (await KnownDamage.read(repository, cluster)).intact;
+}
+
+interface HiddenKeys {
+  has(key: string): boolean;
+  delete(key: string): unknown;
+}
+
+/**
+ * Wraps a repository so that some objects appear not to exist, and creating one of them overwrites it. A caller may
+ * therefore create only objects whose content is determined by their key, or that it has read from that key before.
+ * The object is overwritten instead of deleted, so that its key is never free for another writer.
+ */
+export function hideObjects(repository: Repository, hidden: HiddenKeys): Repository {
+  return withMethods(repository, {
+    get: async (key) => (hidden.has(key) ? undefined : await repository.get(key)),
+    async *list(prefix) {
+      for await (const key of repository.list(prefix)) if (!hidden.has(key)) yield key;
+    },
+    putIfAbsent: async (key, bytes, digest) => {
+      if (!hidden.has(key)) return await repository.putIfAbsent(key, bytes, digest);
+      await repository.put(key, bytes);
+      // Under Object Lock, reads keep returning the locked version.
+      if (!sameBytes((await repository.get(key)) ?? new Uint8Array(), bytes))
+        throw new PortError('corrupt', {
+          subject: `replace ${key}`,
+          message: 'the old content is still returned',
+        });
+      hidden.delete(key);
+      return 'created';
+    },
+  });
+}

@@ -1,0 +1,235 @@
+import { z } from 'zod';
+import { coverageOf, type DataObject, type Span } from '../../../core/archive.ts';
+import { sha256 } from '../../../core/canonical.ts';
+import type { Entry } from '../../../core/chain.ts';
+import type { Decoded } from '../../../core/codec/chain.ts';
+import {
+  clusterIdSchema,
+  crc32c,
+  digestSchema,
+  logIdSchema,
+  logletIdSchema,
+  positionSchema,
+  spanSchema,
+  toJson,
+} from '../../../core/codec/common.ts';
+import { PortError } from '../../../core/errors.ts';
+import {
+  logletId as asLogletId,
+  type ClusterId,
+  type LogId,
+  type LogletId,
+  type Position,
+} from '../../../core/ids.ts';
+import { LIMITS } from '../../../core/limits.ts';
+import { decodeSigned, padded } from '../snapshots/format.ts';
+
+/** The manifest of a complete segment, as its key describes it. The keys alone show how far a log is backed up. */
+export interface SegmentRef {
+  readonly index: number;
+  readonly logletId: LogletId;
+  /** The first position held: the segment's start, or the trim point when it was backed up. */
+  readonly from: Position;
+  readonly end: Position;
+  readonly digest: string;
+}
+
+const POSITION_DIGITS = 19;
+const INDEX_DIGITS = 10;
+const SIZE_DIGITS = 10;
+
+export const allDataPrefix = (cluster: ClusterId) => `clusters/${cluster}/data/`;
+export const dataPrefix = (cluster: ClusterId, log: LogId) => `${allDataPrefix(cluster)}${log}/`;
+export const segmentsPrefix = (cluster: ClusterId, log: LogId) => `${dataPrefix(cluster, log)}segments/`;
+export const objectsPrefix = (cluster: ClusterId, log: LogId, loglet: LogletId) =>
+  `${dataPrefix(cluster, log)}objects/${loglet}/`;
+
+export function objectKey(cluster: ClusterId, log: LogId, loglet: LogletId, object: DataObject): string {
+  const { from, to, sizeBytes, sha256 } = object;
+  const name = `${spanName({ from, to })}-${padded(sizeBytes, SIZE_DIGITS)}-${sha256}`;
+  return `${objectsPrefix(cluster, log, loglet)}${name}.entries`;
+}
+
+/** Returns `undefined` if the key is not that of a data object. */
+export function objectOfKey(key: string): DataObject | undefined {
+  const match = /\/(\d{19})-(\d{19})-(\d{10})-([0-9a-f]{64})\.entries$/.exec(key);
+  if (match === null) return undefined;
+  const [, from = '', to = '', sizeBytes = '', sha256 = ''] = match;
+  const object = { from: BigInt(from), to: BigInt(to), sizeBytes: Number(sizeBytes), sha256 };
+  return object.from < object.to ? object : undefined;
+}
+
+export function segmentKey(cluster: ClusterId, log: LogId, ref: SegmentRef): string {
+  const { index, logletId, from, end, digest } = ref;
+  const name = `${padded(index, INDEX_DIGITS)}-${logletId}-${spanName({ from, to: end })}-${digest}`;
+  return `${segmentsPrefix(cluster, log)}${name}.json`;
+}
+
+export function segmentOfKey(key: string): SegmentRef | undefined {
+  const match = /\/segments\/(\d{10})-([0-9A-Z]{26})-(\d{19})-(\d{19})-([0-9a-f]{64})\.json$/.exec(key);
+  if (match === null) return undefined;
+  const [, index = '', loglet = '', from = '', end = '', digest = ''] = match;
+  return { index: Number(index), logletId: asLogletId(loglet), from: BigInt(from), end: BigInt(end), digest };
+}
+
+/** The key of a manifest for part of a segment: the part that a restore found, or that a restore point needs. */
+export function partKey(cluster: ClusterId, log: LogId, loglet: LogletId, digest: string): string {
+  return `${dataPrefix(cluster, log)}parts/${loglet}-${digest}.json`;
+}
+
+/**
+ * An empty object under this suffix marks an object or a manifest as *set aside*: its entries are no longer those of the
+ * log. The object itself stays, because an older restore point may name it.
+ */
+export const SET_ASIDE = '.set-aside';
+
+/** Removes the markers from a listing, and the keys that they mark. */
+export function withoutSetAside(keys: readonly string[]): string[] {
+  const markers = new Set(keys.filter((key) => key.endsWith(SET_ASIDE)));
+  return keys.filter((key) => !markers.has(key) && !markers.has(`${key}${SET_ASIDE}`));
+}
+
+function spanName({ from, to }: Span): string {
+  return `${padded(from, POSITION_DIGITS)}-${padded(to, POSITION_DIGITS)}`;
+}
+
+/** A key under a log's data prefix, with its parsed meaning. */
+export type NamedData = { readonly key: string } & DataName;
+
+type DataName =
+  | { readonly kind: 'object'; readonly logletId: LogletId; readonly object: DataObject }
+  | { readonly kind: 'segment'; readonly logletId: LogletId; readonly ref: SegmentRef }
+  | { readonly kind: 'part'; readonly logletId: LogletId; readonly digest: string };
+
+export function dataOfKey(key: string): DataName | undefined {
+  const object = objectOfKey(key);
+  const loglet = /\/objects\/([0-9A-Z]{26})\/[^/]+$/.exec(key)?.[1];
+  if (object !== undefined && loglet !== undefined)
+    return { kind: 'object', logletId: asLogletId(loglet), object };
+  const ref = segmentOfKey(key);
+  if (ref !== undefined) return { kind: 'segment', logletId: ref.logletId, ref };
+  const [, part, digest] = /\/parts\/([0-9A-Z]{26})-([0-9a-f]{64})\.json$/.exec(key) ?? [];
+  if (part === undefined || digest === undefined) return undefined;
+  return { kind: 'part', logletId: asLogletId(part), digest };
+}
+
+/**
+ * Lists the objects that hold an ended segment. It is written after them, once the end is final. It contains no author
+ * and no timestamp, so every backup of the same objects writes the same bytes.
+ */
+const dataManifestSchema = z.strictObject({
+  schemaVersion: z.literal(1),
+  kind: z.literal('data'),
+  clusterId: clusterIdSchema,
+  logId: logIdSchema,
+  logletId: logletIdSchema,
+  index: z.number().int().min(0),
+  start: positionSchema,
+  end: positionSchema,
+  /**
+   * The parts of [start, end) that are stored. They cover less if the log was already trimmed or a loss was accepted.
+   */
+  spans: z.array(spanSchema),
+  /** Sorted by `from`. The last object may extend beyond the end, but only its entries below the end are used. */
+  objects: z.array(
+    z.strictObject({
+      from: positionSchema,
+      to: positionSchema,
+      sizeBytes: z.number().int().min(1),
+      sha256: digestSchema,
+    }),
+  ),
+  digest: digestSchema,
+});
+
+export type DataManifest = z.infer<typeof dataManifestSchema>;
+
+export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
+  const decoded = decodeSigned(dataManifestSchema, bytes);
+  if (!decoded.ok) return decoded;
+  const { objects, spans, start, end } = decoded.value;
+  const isWhole = spans.every(
+    (span) => span.from >= start && span.to <= end && coverageOf(objects, span).gaps.length === 0,
+  );
+  return isWhole
+    ? decoded
+    : { ok: false, problem: 'Its list of objects does not match its range of positions.' };
+}
+
+/**
+ * Entries as a repository keeps them. Big-endian:
+ *
+ *   head     "VLD1" · u32 length · JSON {clusterId, logId, logletId, from, to}
+ *   entries  u32 length · u32 CRC-32C of the payload · payload; from `from` on, without a hole
+ *
+ * It contains nothing else, so the same entries give the same bytes for every writer. Its SHA-256 is in its name
+ * and in the manifest.
+ */
+const MAGIC = 0x564c4431;
+const HEAD_BYTES = 8;
+const ENTRY_BYTES = 8;
+
+interface DataHead extends Span {
+  readonly clusterId: ClusterId;
+  readonly logId: LogId;
+  readonly logletId: LogletId;
+}
+
+/** The number of bytes that an entry occupies in an object. */
+export function entryBytes({ payload }: Entry): number {
+  return ENTRY_BYTES + payload.length;
+}
+
+export function encodeDataObject(head: DataHead, entries: readonly Entry[]): Buffer {
+  const text = headText(head);
+  const size = entries.reduce((sum, entry) => sum + entryBytes(entry), HEAD_BYTES + text.length);
+  const bytes = Buffer.allocUnsafe(size);
+  bytes.writeUInt32BE(MAGIC, 0);
+  bytes.writeUInt32BE(text.length, 4);
+  bytes.set(text, HEAD_BYTES);
+  let at = HEAD_BYTES + text.length;
+  for (const { payload, crc } of entries) {
+    bytes.writeUInt32BE(payload.length, at);
+    bytes.writeUInt32BE(crc, at + 4);
+    bytes.set(payload, at + ENTRY_BYTES);
+    at += ENTRY_BYTES + payload.length;
+  }
+  return bytes;
+}
+
+/** Throws `PortError` `corrupt` unless the bytes are exactly the expected object, complete and intact. */
+export function decodeDataObject(bytes: Buffer, expected: DataHead & { readonly sha256: string }): Entry[] {
+  const found = sha256(bytes);
+  if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);
+  const text = headText(expected);
+  const start = HEAD_BYTES + text.length;
+  if (
+    bytes.length < start ||
+    bytes.readUInt32BE(0) !== MAGIC ||
+    !bytes.subarray(HEAD_BYTES, start).equals(text)
+  )
+    throw broken('its header does not match its name');
+  const entries: Entry[] = [];
+  let at = start;
+  for (let position = expected.from; position < expected.to; position += 1n) {
+    const length = at + ENTRY_BYTES <= bytes.length ? bytes.readUInt32BE(at) : Number.POSITIVE_INFINITY;
+    const from = at + ENTRY_BYTES;
+    if (length > LIMITS.entryBytes || from + length > bytes.length)
+      throw broken(`it is truncated at position ${position}`);
+    const payload = bytes.subarray(from, from + length);
+    const crc = bytes.readUInt32BE(at + 4);
+    if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
+    entries.push({ position, payload, crc });
+    at = from + length;
+  }
+  if (at !== bytes.length) throw broken(`${bytes.length - at} bytes follow the last entry`);
+  return entries;
+}
+
+function headText({ clusterId, logId, logletId, from, to }: DataHead): Buffer {
+  return Buffer.from(toJson({ clusterId, logId, logletId, from, to }));
+}
+
+function broken(message: string): PortError {
+  return new PortError('corrupt', { subject: 'log data object', message });
+}

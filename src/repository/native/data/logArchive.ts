@@ -1,0 +1,284 @@
+import { type ArchiveRef, type DataObject, OBJECT_BYTES, type Span } from '../../../core/archive.ts';
+import { sha256 } from '../../../core/canonical.ts';
+import type { Entry, Segment } from '../../../core/chain.ts';
+import { largest } from '../../../core/compare.ts';
+import { attempt, isPortError, PortError } from '../../../core/errors.ts';
+import type { BackedUpLoglet } from '../../../core/evidence.ts';
+import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
+import { listed, type Repository } from '../../repository.ts';
+import { encodeDocument, withDigest } from '../snapshots/format.ts';
+import {
+  allDataPrefix,
+  type DataManifest,
+  dataOfKey,
+  dataPrefix,
+  decodeDataManifest,
+  decodeDataObject,
+  encodeDataObject,
+  type NamedData,
+  objectKey,
+  objectOfKey,
+  objectsPrefix,
+  partKey,
+  SET_ASIDE,
+  type SegmentRef,
+  segmentKey,
+  segmentOfKey,
+  segmentsPrefix,
+  withoutSetAside,
+} from './format.ts';
+
+/** How often a write is attempted before its unknown outcome is reported. */
+const TRIES = 3;
+/** The number of decoded objects to cache: enough for those being read, and the next one. */
+const CACHED_OBJECTS = 3;
+const CACHED_MANIFESTS = 8;
+
+type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly end: Position };
+type Contents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
+
+/**
+ * The entries of one cluster's logs in a repository. Objects are immutable, content-addressed and created only if
+ * absent, so two processes that back up the same entries write the same objects. As docs/formats.md specifies, a
+ * manifest is written after the objects that it names. Every read verifies digests. Calls may throw `PortError`.
+ */
+export class LogArchive {
+  readonly repository: Repository;
+  readonly clusterId: ClusterId;
+  /** The target size of an object. An object ends after the entry that reaches this size. */
+  readonly objectBytes: number;
+  readonly #objects = new Recent<string, readonly Entry[]>(CACHED_OBJECTS);
+  readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
+
+  constructor(deps: {
+    readonly repository: Repository;
+    readonly clusterId: ClusterId;
+    readonly objectBytes?: number;
+  }) {
+    this.repository = deps.repository;
+    this.clusterId = deps.clusterId;
+    this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
+  }
+
+  /** Lists the stored objects of a loglet that were not set aside. Every listed object is complete. */
+  async objects(logId: LogId, logletId: LogletId): Promise<DataObject[]> {
+    const keys = await this.#current(objectsPrefix(this.clusterId, logId, logletId));
+    return keys.flatMap((key) => objectOfKey(key) ?? []);
+  }
+
+  /** Like `objects`, but includes the objects that were set aside. */
+  async allObjects(logId: LogId, logletId: LogletId): Promise<DataObject[]> {
+    return await listed(this.repository, objectsPrefix(this.clusterId, logId, logletId), objectOfKey);
+  }
+
+  /** Lists the completely stored segments by index. It reads only their keys. */
+  async segments(logId: LogId): Promise<SegmentRef[]> {
+    const keys = await this.#current(segmentsPrefix(this.clusterId, logId));
+    return keys.flatMap((key) => segmentOfKey(key) ?? []);
+  }
+
+  /** Finds how far each loglet of one log, or of all logs, is backed up. It takes a single listing. */
+  async loglets(only?: LogId): Promise<BackedUpLoglet[]> {
+    const root = allDataPrefix(this.clusterId);
+    const found = new Map<string, BackedUpLoglet>();
+    for (const key of await this.#current(only === undefined ? root : dataPrefix(this.clusterId, only))) {
+      const named = dataOfKey(key);
+      if (named === undefined || named.kind === 'part') continue;
+      const logId = key.slice(root.length, key.indexOf('/', root.length)) as LogId;
+      const { logletId } = named;
+      const { to = 0n, hasManifest = false } = found.get(`${logId} ${logletId}`) ?? {};
+      found.set(`${logId} ${logletId}`, {
+        logId,
+        logletId,
+        to: largest(to, named.kind === 'object' ? named.object.to : named.ref.end),
+        hasManifest: hasManifest || named.kind === 'segment',
+      });
+    }
+    return [...found.values()];
+  }
+
+  /**
+   * Stops counting these objects as the loglet's backup, and its manifests with them. The manifests go first, because a
+   * backup skips a segment that has one. Idempotent.
+   */
+  async setAside(logId: LogId, logletId: LogletId, objects: readonly DataObject[]): Promise<void> {
+    const manifests = (await this.segments(logId)).filter((ref) => ref.logletId === logletId);
+    for (const key of [
+      ...manifests.map((ref) => segmentKey(this.clusterId, logId, ref)),
+      ...objects.map((object) => objectKey(this.clusterId, logId, logletId, object)),
+    ])
+      await this.#create(`${key}${SET_ASIDE}`, new Uint8Array());
+  }
+
+  async #current(prefix: string): Promise<string[]> {
+    return withoutSetAside(await listed(this.repository, prefix, (key) => key));
+  }
+
+  /** Returns the digest that an object with these consecutive entries has. */
+  digestOf(logId: LogId, logletId: LogletId, entries: readonly Entry[]): string {
+    return sha256(
+      encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...spanOf(entries) }, entries),
+    );
+  }
+
+  /** Lists and classifies the keys under a log's data prefix. */
+  async *names(logId: LogId): AsyncIterable<NamedData> {
+    for await (const key of this.repository.list(dataPrefix(this.clusterId, logId))) {
+      const named = dataOfKey(key);
+      if (named !== undefined) yield { key, ...named };
+    }
+  }
+
+  /** Deletes an object. Idempotent. The caller must have checked that no chain needs the object. */
+  async remove(key: string): Promise<void> {
+    await this.repository.delete(key);
+  }
+
+  /** Stores consecutive entries as one object, and resolves once it is durable. */
+  async putObject(logId: LogId, logletId: LogletId, entries: readonly Entry[]): Promise<DataObject> {
+    const span = spanOf(entries);
+    const bytes = encodeDataObject({ clusterId: this.clusterId, logId, logletId, ...span }, entries);
+    const object = { ...span, sizeBytes: bytes.length, sha256: sha256(bytes) };
+    await this.#create(objectKey(this.clusterId, logId, logletId, object), bytes, object.sha256);
+    return object;
+  }
+
+  /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key. */
+  async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
+    const key = objectKey(this.clusterId, logId, logletId, object);
+    return await this.#objects.get(key, async () => {
+      const bytes = await this.repository.get(key);
+      if (bytes === undefined) throw gone(key);
+      const { clusterId } = this;
+      const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+      return named(key, () => decodeDataObject(buffer, { clusterId, logId, logletId, ...object }));
+    });
+  }
+
+  /** Writes the manifest that declares a segment stored. Its objects must already be durable. */
+  async putManifest(logId: LogId, segment: EndedSegment, held: Contents): Promise<DataManifest> {
+    const manifest = this.#describe(logId, segment, held);
+    await this.#create(manifestKey(this.clusterId, manifest), encodeDocument(manifest));
+    return manifest;
+  }
+
+  /**
+   * Writes a manifest for the part of a segment that a restore point needs. The segment may still grow, so the key does
+   * not mark it as complete.
+   */
+  async putPart(
+    logId: LogId,
+    segment: Pick<Segment, 'index' | 'logletId' | 'start'>,
+    { span, objects }: { readonly span: Span; readonly objects: readonly DataObject[] },
+  ): Promise<{ readonly key: string; readonly digest: string }> {
+    const manifest = this.#describe(logId, { ...segment, end: span.to }, { spans: [span], objects });
+    const { digest } = manifest;
+    const key = partKey(this.clusterId, logId, segment.logletId, digest);
+    await this.#create(key, encodeDocument(manifest));
+    return { key, digest };
+  }
+
+  #describe(logId: LogId, { index, logletId, start, end }: EndedSegment, held: Contents) {
+    return withDigest({
+      schemaVersion: 1 as const,
+      kind: 'data' as const,
+      clusterId: this.clusterId,
+      logId,
+      logletId,
+      index,
+      start,
+      end,
+      spans: held.spans.map(({ from, to }) => ({ from, to })),
+      objects: held.objects.map(({ from, to, sizeBytes, sha256 }) => ({ from, to, sizeBytes, sha256 })),
+    });
+  }
+
+  /** The manifest that a chain names. */
+  async manifestAt(logId: LogId, segment: Segment, ref: ArchiveRef): Promise<DataManifest> {
+    const { index, logletId, start, end = start } = segment;
+    const shape = { logId, logletId, index, end, spans: ref.spans, digest: ref.manifest };
+    return await this.manifest(manifestKey(this.clusterId, shape), ref.manifest);
+  }
+
+  async manifest(key: string, digest: string): Promise<DataManifest> {
+    return await this.#manifests.get(key, async () => {
+      const bytes = await this.repository.get(key);
+      if (bytes === undefined) throw gone(key);
+      const decoded = decodeDataManifest(bytes);
+      if (decoded.ok && decoded.value.digest === digest) return decoded.value;
+      throw new PortError('corrupt', {
+        subject: `read ${key}`,
+        message: decoded.ok ? 'The manifest does not match the digest in its name.' : decoded.problem,
+      });
+    });
+  }
+
+  /** Objects are content-addressed, so if the key already exists, it holds the same bytes. */
+  async #create(key: string, bytes: Uint8Array, digest?: string): Promise<void> {
+    for (let tries = 1; ; tries += 1) {
+      const outcome = await attempt(() => this.repository.putIfAbsent(key, bytes, digest), 'outcomeUnknown');
+      if (!isPortError(outcome)) return;
+      if (tries === TRIES) throw outcome;
+    }
+  }
+}
+
+/** A manifest that covers its whole segment gets a key that says so. Any other gets a part key. */
+function manifestKey(
+  cluster: ClusterId,
+  manifest: Pick<DataManifest, 'logId' | 'logletId' | 'index' | 'end' | 'digest'> & {
+    readonly spans: readonly Span[];
+  },
+): string {
+  const { logId, logletId, index, end, spans, digest } = manifest;
+  const [first] = spans;
+  const isWhole = spans.length === 1 && first?.to === end;
+  return isWhole
+    ? segmentKey(cluster, logId, { index, logletId, from: first.from, end, digest })
+    : partKey(cluster, logId, logletId, digest);
+}
+
+function spanOf(entries: readonly Entry[]): Span {
+  const first = entries[0];
+  if (first === undefined) throw new Error('a data object must have at least one entry');
+  return { from: first.position, to: first.position + BigInt(entries.length) };
+}
+
+function named<T>(key: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (error) {
+    if (!isPortError(error)) throw error;
+    throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
+  }
+}
+
+function gone(key: string): PortError {
+  return new PortError('notFound', { subject: `read ${key}`, message: 'the object does not exist' });
+}
+
+/** An LRU cache, so that a sequential reader does not fetch the same value again. Failed loads are not cached. */
+class Recent<K, V> {
+  readonly #most: number;
+  readonly #held = new Map<K, Promise<V>>();
+
+  constructor(most: number) {
+    this.#most = most;
+  }
+
+  async get(key: K, load: () => Promise<V>): Promise<V> {
+    const held = this.#held.get(key) ?? load();
+    this.#held.delete(key);
+    this.#held.set(key, held);
+    for (const oldest of this.#held.keys()) {
+      if (this.#held.size <= this.#most) break;
+      this.#held.delete(oldest);
+    }
+    try {
+      return await held;
+    } catch (error) {
+      if (this.#held.get(key) === held) this.#held.delete(key);
+      throw error;
+    }
+  }
+}

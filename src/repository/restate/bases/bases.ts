@@ -1,0 +1,160 @@
+import { sha256 } from '../../../core/canonical.ts';
+import { DrError } from '../../../core/errors.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { createObject } from '../../documents.ts';
+import { encodeDocument, withDigest } from '../../native/snapshots/format.ts';
+import { listed, type Repository, readObject } from '../../repository.ts';
+import { type Base, decodeBase, listFiles } from './format.ts';
+
+/** The facts about a base that its key reveals without a read. */
+export interface BaseRef {
+  readonly key: string;
+  readonly id: string;
+  readonly at: number;
+}
+
+export type BaseItem =
+  | { readonly ref: BaseRef; readonly base: Base }
+  | { readonly ref: BaseRef; readonly problem: string };
+
+const TIME_DIGITS = 16;
+const PARALLEL_REQUESTS = 16;
+
+/**
+ * The bases of one Restate cluster. A base is a document that lists the chunks of its snapshot files. A chunk is named
+ * after its SHA-256, so bases share the chunks that they have in common. Calls may throw `PortError`.
+ */
+export class Bases {
+  readonly repository: Repository;
+  readonly fingerprint: bigint;
+  readonly #prefix: string;
+
+  constructor(repository: Repository, fingerprint: bigint) {
+    this.fingerprint = fingerprint;
+    this.repository = repository;
+    this.#prefix = `restate-bases/${fingerprint}/`;
+  }
+
+  /** Oldest first. */
+  list(): Promise<BaseRef[]> {
+    return listed(this.repository, `${this.#prefix}bases/`, (key) => {
+      const [, at, id] = /\/(\d{16})-([0-9A-Z]{26})\.json$/.exec(key) ?? [];
+      return id === undefined ? undefined : { key, id, at: Number(at) };
+    });
+  }
+
+  async read(ref: BaseRef): Promise<BaseItem> {
+    const found = await readObject(this.repository, ref.key, decodeBase);
+    if (found === undefined) return { ref, problem: 'It is missing.' };
+    if (!found.ok) return { ref, problem: found.problem };
+    return this.refOf(found.value).key === ref.key
+      ? { ref, base: found.value }
+      : { ref, problem: 'Its content does not match its name.' };
+  }
+
+  refOf({ id, at }: Pick<Base, 'id' | 'at'>): BaseRef {
+    return { key: `${this.#prefix}bases/${String(at).padStart(TIME_DIGITS, '0')}-${id}.json`, id, at };
+  }
+
+  /** The base is durable when this resolves. Its chunks must have been written before. */
+  async write(unwritten: Omit<Base, 'digest'>): Promise<Base> {
+    const base = withDigest(unwritten);
+    await this.repository.locks?.extend(listChunks(base).map((digest) => this.chunkKey(digest)));
+    // A concurrent prune may have deleted a chunk that this base shares with an expired one.
+    const [missing] = await this.findMissingChunks(base);
+    if (missing !== undefined)
+      throw new DrError('E_BAD_DATA', {
+        message: `${missing} disappeared from ${this.repository.url} while the snapshots were being copied. No base was written.`,
+        hint: 'Run the command again.',
+      });
+    await createObject(this.repository, this.refOf(base).key, encodeDocument(base));
+    return base;
+  }
+
+  /**
+   * Deletes bases, and then the chunks that only they used and the given orphans. Other chunks that no base lists are
+   * kept, because a base that is being taken may need them. If a remaining base is unreadable, no chunk is deleted.
+   * Returns the deleted keys.
+   */
+  async remove(refs: readonly BaseRef[], orphans: readonly string[] = []): Promise<string[]> {
+    const unused = new Set(orphans);
+    for (const ref of refs) {
+      const item = await this.read(ref);
+      for (const digest of 'base' in item ? listChunks(item.base) : []) unused.add(digest);
+      await this.repository.delete(ref.key);
+    }
+    const deleted = refs.map(({ key }) => key);
+    const seen = new Set<string>();
+    while (unused.size > 0) {
+      // The bases are listed again before each group, because a new base may have reused one of the chunks.
+      for (const ref of (await this.list()).filter(({ key }) => !seen.has(key))) {
+        seen.add(ref.key);
+        const item = await this.read(ref);
+        if ('problem' in item) return deleted;
+        for (const digest of listChunks(item.base)) unused.delete(digest);
+      }
+      await TaskPool.each([...unused].slice(0, PARALLEL_REQUESTS), PARALLEL_REQUESTS, async (digest) => {
+        unused.delete(digest);
+        // A base that failed may have extended the lock. A later prune finds the chunk as an orphan.
+        if (await this.repository.locks?.isLocked(this.chunkKey(digest))) return;
+        await this.repository.delete(this.chunkKey(digest));
+        deleted.push(this.chunkKey(digest));
+      });
+    }
+    return deleted;
+  }
+
+  /** Finds the digests of the chunks that were stored before this time and that none of the bases lists. */
+  async findOrphans(items: readonly BaseItem[], storedBefore: number): Promise<string[]> {
+    const unlisted = await this.storedChunks();
+    for (const item of items) {
+      if ('problem' in item) return [];
+      for (const digest of listChunks(item.base)) unlisted.delete(digest);
+    }
+    const old = await TaskPool.each([...unlisted], PARALLEL_REQUESTS, async (digest) => {
+      const storedAt = await this.repository.storedAt?.(this.chunkKey(digest));
+      return storedAt !== undefined && storedAt < storedBefore ? [digest] : [];
+    });
+    return old.flat();
+  }
+
+  chunkKey(digest: string): string {
+    return `${this.#prefix}chunks/sha256-${digest}.chunk`;
+  }
+
+  /** The digests of all stored chunks. */
+  async storedChunks(): Promise<Set<string>> {
+    const digestIn = (key: string): string | undefined => /-([0-9a-f]{64})\.chunk$/.exec(key)?.[1];
+    return new Set(await listed(this.repository, `${this.#prefix}chunks/`, digestIn));
+  }
+
+  /** The keys of the chunks that a base lists and the repository lacks. */
+  async findMissingChunks(base: Pick<Base, 'logs'>): Promise<string[]> {
+    const stored = await this.storedChunks();
+    return listChunks(base).flatMap((digest) => (stored.has(digest) ? [] : [this.chunkKey(digest)]));
+  }
+
+  async writeChunk(bytes: Uint8Array, digest: string): Promise<void> {
+    await this.repository.putIfAbsent(this.chunkKey(digest), bytes, digest);
+  }
+
+  /** Throws `E_BAD_DATA`, with the key in its context, if the chunk is missing or damaged. */
+  async readChunk(digest: string): Promise<Uint8Array> {
+    const key = this.chunkKey(digest);
+    const found = await readObject<Uint8Array>(this.repository, key, (value) =>
+      sha256(value) === digest
+        ? { ok: true, value }
+        : { ok: false, problem: 'It does not match its digest.' },
+    );
+    if (found?.ok === true) return found.value;
+    throw new DrError('E_BAD_DATA', {
+      message: `${key} in ${this.repository.url} cannot be used. ${found?.problem ?? 'It is missing.'}`,
+      context: { key },
+    });
+  }
+}
+
+export function listChunks(base: Pick<Base, 'logs'>): string[] {
+  const records = base.logs.flatMap((log) => log.records ?? []).map(({ digest }) => digest);
+  return [...new Set([...listFiles(base).flatMap(({ chunks }) => chunks), ...records])];
+}

@@ -1,0 +1,229 @@
+import { createHash } from 'node:crypto';
+import { finished } from 'node:stream/promises';
+import { promisify } from 'node:util';
+import { constants, createDeflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
+import { z } from 'zod';
+import type { Decoded } from '../../../core/codec/chain.ts';
+import { digestSchema, positionSchema, toJson } from '../../../core/codec/common.ts';
+import { sumBy } from '../../../core/compare.ts';
+import { isPortError, UnknownVersion } from '../../../core/errors.ts';
+import { capital } from '../../../core/logNames.ts';
+import type { History, Progress } from '../../../core/restate/history.ts';
+import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
+import { type Repository, readObject } from '../../repository.ts';
+import type { HistoryKeys } from './keys.ts';
+import type { Run } from './runs.ts';
+
+/** An object of the archive that cannot be used. */
+export interface ArchiveProblem {
+  /** The object's key. If the object is missing, this is the beginning that its key would have. */
+  readonly key: string;
+  readonly state: 'damaged' | 'missing';
+  /** A whole sentence. */
+  readonly problem: string;
+  /** The records that cannot be read as a result, if they are known. */
+  readonly records?: { readonly logId: number; readonly from: bigint; readonly to: bigint };
+}
+
+const count = z.number().int().min(0);
+
+const progressSchema = z.strictObject({
+  completeUntil: count.exactOptional(),
+  clockEpoch: count.exactOptional(),
+  formerUntil: count.exactOptional(),
+  recordsUntil: count.exactOptional(),
+  followedAt: count.exactOptional(),
+  stoppedAfter: count.exactOptional(),
+  logs: z.array(
+    z.strictObject({
+      logId: count,
+      from: positionSchema,
+      next: positionSchema,
+      last: z
+        .strictObject({
+          createdAt: positionSchema.exactOptional(),
+          segmentIndex: count,
+          segmentBase: positionSchema,
+        })
+        .exactOptional(),
+    }),
+  ),
+});
+
+/** Every object states its own key, so that it is not trusted in another place even if the repository is unsigned. */
+const common = { schemaVersion: z.literal(1), key: z.string() };
+
+/** States that chunks hold all records up to `progress`. It repeats the start, so any one checkpoint describes the history. */
+const checkpointSchema = z.strictObject({
+  ...common,
+  kind: z.literal('record-checkpoint'),
+  start: z.strictObject({
+    at: count,
+    reason: z.enum(['first', 'gap', 'diverged']),
+    gaps: z.array(z.strictObject({ logId: count, from: positionSchema, to: positionSchema })),
+    rolledBack: z.array(count).exactOptional(),
+  }),
+  progress: progressSchema,
+  digest: digestSchema,
+});
+
+/** States that the records below `from` were deleted deliberately. */
+const floorSchema = z.strictObject({
+  ...common,
+  kind: z.literal('record-floor'),
+  logs: z.array(z.strictObject({ logId: count, from: positionSchema })),
+  digest: digestSchema,
+});
+
+const headSchema = z.strictObject({
+  ...common,
+  runs: z.array(
+    z.strictObject({
+      logId: count,
+      from: positionSchema,
+      to: positionSchema,
+      oldest: positionSchema,
+      newest: positionSchema,
+      sizeBytes: count,
+    }),
+  ),
+  progress: progressSchema.exactOptional(),
+});
+
+export type Floor = z.infer<typeof floorSchema>['logs'];
+
+/** The content of a chunk or a batch. Only a batch has `progress`. */
+export interface RecordObject {
+  readonly runs: readonly Run[];
+  readonly progress?: Progress;
+}
+
+export function encodeCheckpoint(key: string, { number: _, start, ...progress }: History): Uint8Array {
+  return encodeDocument(withDigest({ schemaVersion: 1, kind: 'record-checkpoint', key, start, progress }));
+}
+
+export async function readCheckpoint(
+  repository: Repository,
+  keys: HistoryKeys,
+  number: number,
+): Promise<Decoded<History> | undefined> {
+  const found = await readDocument(repository, keys.checkpoint(number), checkpointSchema);
+  if (!found?.ok) return found;
+  return { ok: true, value: { number: keys.number, start: found.value.start, ...found.value.progress } };
+}
+
+export function encodeFloor(key: string, logs: Floor): Uint8Array {
+  return encodeDocument(withDigest({ schemaVersion: 1, kind: 'record-floor', key, logs }));
+}
+
+export async function readFloor(repository: Repository, key: string): Promise<Decoded<Floor> | undefined> {
+  const found = await readDocument(repository, key, floorSchema);
+  return found?.ok ? { ok: true, value: found.value.logs } : found;
+}
+
+async function readDocument<T extends { key: string; digest: string }>(
+  repository: Repository,
+  key: string,
+  schema: z.ZodType<T>,
+): Promise<Decoded<T> | undefined> {
+  const found = await readObject(repository, key, (bytes) => decodeSigned(schema, bytes));
+  return found?.ok && found.value.key !== key ? MISPLACED : found;
+}
+
+const MISPLACED = { ok: false, problem: 'It was written under a different key.' } as const;
+const MAGIC = Buffer.from('VLR1');
+const DIGEST_BYTES = 32;
+const LENGTH_BYTES = 4;
+/** The fastest level already removes most of the repetition in Restate's records. */
+const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
+/** Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread cost. */
+const INLINE_BYTES = 256 * 1024;
+const INLINE_DEFLATED_BYTES = 16 * 1024;
+const LARGE_DEFLATED_BYTES = 8 * 1024 * 1024;
+const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
+
+/** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
+export async function encodeRecordObject(key: string, { runs, progress }: RecordObject): Promise<Buffer> {
+  const described = runs.map(({ bytes, ...run }) => ({ ...run, sizeBytes: bytes.length }));
+  const head = Buffer.from(toJson({ schemaVersion: 1, key, runs: described, progress }));
+  const length = Buffer.alloc(LENGTH_BYTES);
+  length.writeUInt32BE(head.length);
+  const parts = [length, head, ...runs.map(({ bytes }) => bytes)];
+  const size = sumBy(parts, (part) => part.length);
+  // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place. Deflate grows
+  // its input by less than an eighth, and the unused pages of a large buffer take no memory.
+  const stored = Buffer.allocUnsafe(MAGIC.length + size + (size >> 3) + 64 + DIGEST_BYTES);
+  let end = MAGIC.copy(stored);
+  const add = (bytes: Buffer): void => {
+    stored.set(bytes, end);
+    end += bytes.length;
+  };
+  if (size < INLINE_BYTES) add(deflateRawSync(Buffer.concat(parts), { level: DEFLATE.level }));
+  else {
+    const deflate = createDeflateRaw(DEFLATE).on('data', add);
+    for (const part of parts) deflate.write(part);
+    await finished(deflate.end());
+  }
+  add(createHash('sha256').update(stored.subarray(0, end)).digest());
+  return stored.subarray(0, end);
+}
+
+/**
+ * Returns `undefined` if the object does not exist. Throws `UnknownVersion` if it is intact but cannot be understood. A large
+ * object is inflated only if `isNeeded` accepts one of its runs. Otherwise its runs have no bytes.
+ */
+export async function readRecordObject(
+  repository: Repository,
+  key: string,
+  isNeeded: (run: Omit<Run, 'bytes'>) => boolean = () => true,
+): Promise<Decoded<RecordObject> | undefined> {
+  let stored: Uint8Array | undefined;
+  try {
+    stored = await repository.get(key);
+  } catch (error) {
+    if (!isPortError(error, 'corrupt')) throw error;
+    return { ok: false, problem: `${capital(error.detail)}.` };
+  }
+  if (stored === undefined) return undefined;
+  const checked = stored.subarray(0, Math.max(0, stored.length - DIGEST_BYTES));
+  if (!createHash('sha256').update(checked).digest().equals(stored.subarray(checked.length)))
+    return { ok: false, problem: 'It does not match its checksum.' };
+  try {
+    if (!MAGIC.equals(checked.subarray(0, MAGIC.length))) throw new RangeError('unknown format');
+    const deflated = checked.subarray(MAGIC.length);
+    const described = deflated.length < LARGE_DEFLATED_BYTES ? undefined : describeContent(key, deflated);
+    if (described?.ok && !described.value.runs.some(isNeeded)) return described;
+    return await inflateContent(key, deflated);
+  } catch (cause) {
+    throw new UnknownVersion(`read ${key}`, cause);
+  }
+}
+
+function parseHead(content: Buffer): z.infer<typeof headSchema> {
+  const end = LENGTH_BYTES + content.readUInt32BE(0);
+  return headSchema.parse(JSON.parse(content.toString('utf8', LENGTH_BYTES, end)));
+}
+
+function describeContent(key: string, deflated: Uint8Array): Decoded<RecordObject> {
+  const start = deflated.subarray(0, INLINE_BYTES);
+  const head = parseHead(inflateRawSync(start, { finishFlush: constants.Z_SYNC_FLUSH }));
+  if (head.key !== key) return MISPLACED;
+  const runs = head.runs.map(({ sizeBytes: _, ...run }) => ({ ...run, bytes: Buffer.alloc(0) }));
+  return { ok: true, value: { runs, ...(head.progress && { progress: head.progress }) } };
+}
+
+async function inflateContent(key: string, deflated: Uint8Array): Promise<Decoded<RecordObject>> {
+  const content =
+    deflated.length < INLINE_DEFLATED_BYTES
+      ? inflateRawSync(deflated)
+      : await promisify(inflateRaw)(deflated, INFLATE);
+  let at = LENGTH_BYTES + content.readUInt32BE(0);
+  const head = parseHead(content);
+  if (head.key !== key) return MISPLACED;
+  const runs = head.runs.map(({ sizeBytes, ...run }) => {
+    at += sizeBytes;
+    return { ...run, bytes: content.subarray(at - sizeBytes, at) };
+  });
+  if (at !== content.length) return { ok: false, problem: 'Its records do not have the stated length.' };
+  return { ok: true, value: { runs, ...(head.progress && { progress: head.progress }) } };
+}

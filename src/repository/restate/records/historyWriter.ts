@@ -1,0 +1,206 @@
+import { sumBy } from '../../../core/compare.ts';
+import { findExtent, type History, mergeProgress, type Progress } from '../../../core/restate/history.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { listed, type Repository } from '../../repository.ts';
+import { encodeCheckpoint, encodeRecordObject, readCheckpoint } from './format.ts';
+import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
+import { type LoadedHistory, loadHistory } from './load.ts';
+import type { ObjectLocks } from './objectLocks.ts';
+import { continueFrom, groupRuns, joinSpans, type Run } from './runs.ts';
+
+const CHUNK_BYTES = 4 * 1024 * 1024;
+const PARALLEL_WRITES = 4;
+
+/**
+ * Adds records to one history. `append` makes them durable at once, in one small batch for all logs. `compact` later
+ * copies them into large chunks of one log each, and `cleanUp` deletes the batches.
+ *
+ * Several writers may add to the same history without a lock. They archive the same records, readers tolerate overlaps,
+ * and a writer skips the records that another one's checkpoint covers. One `append` may run during one `compact`.
+ */
+export class HistoryWriter {
+  readonly #repository: Repository;
+  readonly #keys: HistoryKeys;
+  readonly #id: string;
+  #history: History;
+  #checkpoint: number;
+  #sequence = 0;
+  /** The progress of the newest checkpoint. */
+  #covered: Progress;
+  /** For each log, the records after the newest checkpoint. */
+  readonly #pending: Map<number, readonly Run[]>;
+
+  /** `id` is alphanumeric and unique to this writer. */
+  constructor(
+    repository: Repository,
+    keys: HistoryKeys,
+    state: Omit<LoadedHistory, 'problems'> & { readonly history: History; readonly id: string },
+  ) {
+    this.#repository = repository;
+    this.#keys = keys;
+    this.#id = state.id;
+    this.#history = state.history;
+    this.#checkpoint = state.checkpoint;
+    this.#covered = state.compacted;
+    this.#pending = new Map(state.recent);
+  }
+
+  /** The history, as far as it is durable. */
+  get history(): History {
+    return this.#history;
+  }
+
+  /** The time up to which the records are in chunks. */
+  get compactedUntil(): number {
+    return this.#covered.completeUntil ?? this.#history.start.at;
+  }
+
+  /** The size of the records that stay in memory until the next compaction. */
+  get pendingBytes(): number {
+    return sumBy([...this.#pending.values()].flat(), ({ bytes }) => bytes.length);
+  }
+
+  /**
+   * Stores runs that continue their logs, and resolves once they are durable. `progress` describes the logs after them.
+   * If this fails, the writer is unchanged and the same records may be appended again. Returns the stored size.
+   */
+  async append(runs: readonly Run[], progress: Progress): Promise<number> {
+    const history = { ...this.#history, ...mergeProgress(this.#history, progress) };
+    for (const { logId, from, next } of history.logs) {
+      const before = findExtent(this.#history, logId)?.next ?? from;
+      const own = runs.filter((run) => run.logId === logId);
+      if ((continueFrom(own, before).at(-1)?.to ?? before) !== next)
+        throw new RangeError(`the records of log ${logId} do not lead from ${before} to ${next}`);
+    }
+    // A failed write may still succeed later, so its key is never used again.
+    this.#sequence += 1;
+    const key = this.#keys.batch({
+      checkpoint: this.#checkpoint,
+      writer: this.#id,
+      sequence: this.#sequence,
+    });
+    const { number: _number, start: _start, ...stored } = history;
+    const bytes = await encodeRecordObject(key, { runs, progress: stored });
+    await this.#repository.putIfAbsent(key, bytes);
+    for (const run of runs) this.#pending.set(run.logId, [...(this.#pending.get(run.logId) ?? []), run]);
+    this.#history = history;
+    return bytes.length;
+  }
+
+  /**
+   * Adopts the checkpoints of other writers. Returns true if this writer was more than one checkpoint behind. Readers
+   * look for batches only under the two newest checkpoints, so they then cannot see this writer's pending records until
+   * it compacts them.
+   */
+  async adoptCheckpoints(): Promise<boolean> {
+    const numbers = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
+    const newest = numbers.at(-1) ?? 0;
+    if (newest <= this.#checkpoint) return false;
+    const isLeftBehind = newest > this.#checkpoint + 1;
+    const found = await readCheckpoint(this.#repository, this.#keys, newest);
+    this.#checkpoint = Math.max(this.#checkpoint, newest);
+    if (found?.ok) this.#covered = mergeProgress(this.#covered, found.value);
+    this.#dropCovered();
+    return isLeftBehind;
+  }
+
+  /** Whether another writer has stored records beyond those of this one. */
+  async isOvertaken(): Promise<boolean> {
+    const newest = (await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey)).at(-1) ?? 0;
+    const isAhead = (other: Progress | undefined): boolean =>
+      other?.logs.some(({ logId, next }) => next > (findExtent(this.#history, logId)?.next ?? 0n)) === true;
+    if (newest <= this.#checkpoint && !(await this.#hasOtherWriters())) return isAhead(this.#covered);
+    return isAhead((await loadHistory(this.#repository, this.#keys, 'summary')).history);
+  }
+
+  /** Copies the pending records into chunks, and then writes a checkpoint that says so. Set `isBehind` if this writer lags. */
+  async compact({ isBehind = false } = {}): Promise<void> {
+    await this.adoptCheckpoints();
+    const { history, pending } = await this.#gatherPending(isBehind);
+    const groups = [...pending.values()].flatMap((runs) => groupRuns(runs, CHUNK_BYTES));
+    await TaskPool.each(groups, PARALLEL_WRITES, (runs) => this.#writeChunk(runs));
+    for (;;) {
+      // A checkpoint must cover all that the previous one does, even if another writer is ahead of this one.
+      const covered = mergeProgress(this.#covered, history);
+      const number = this.#checkpoint + 1;
+      const key = this.#keys.checkpoint(number);
+      if (
+        (await this.#repository.putIfAbsent(key, encodeCheckpoint(key, { ...history, ...covered }))) ===
+        'created'
+      ) {
+        this.#checkpoint = Math.max(this.#checkpoint, number);
+        this.#covered = mergeProgress(this.#covered, covered);
+        this.#dropCovered();
+        return;
+      }
+      await this.adoptCheckpoints();
+      this.#checkpoint = Math.max(this.#checkpoint, number);
+    }
+  }
+
+  /** Deletes the checkpoints and batches that readers no longer use. It stops listing them at the first refusal. */
+  async cleanUp(): Promise<void> {
+    const keys = listCompacted(this.#repository, this.#keys);
+    for await (const key of keys) await this.#repository.delete(key);
+  }
+
+  /**
+   * A checkpoint lets `cleanUp` delete the batches of other writers too. If one of them is ahead while this writer
+   * cannot read a log, its records are compacted as well.
+   */
+  async #gatherPending(isBehind: boolean): Promise<{ history: History; pending: LoadedHistory['recent'] }> {
+    if (isBehind && (await this.#hasOtherWriters())) {
+      const { history, recent, problems } = await loadHistory(this.#repository, this.#keys, 'records');
+      const isAhead = (history?.completeUntil ?? 0) > (this.#history.completeUntil ?? 0);
+      if (history !== undefined && isAhead && problems.length === 0) return { history, pending: recent };
+    }
+    this.#dropCovered();
+    return { history: this.#history, pending: new Map(this.#pending) };
+  }
+
+  async #hasOtherWriters(): Promise<boolean> {
+    for (const number of [Math.max(0, this.#checkpoint - 1), this.#checkpoint]) {
+      const batches = await listed(this.#repository, this.#keys.batchesAfter(number), parseBatchKey);
+      if (batches.some(({ writer }) => writer !== this.#id)) return true;
+    }
+    return false;
+  }
+
+  #dropCovered(): void {
+    for (const { logId, next } of this.#covered.logs) {
+      const runs = this.#pending.get(logId) ?? [];
+      if (runs[0] !== undefined && runs[0].from < next) this.#pending.set(logId, continueFrom(runs, next));
+    }
+  }
+
+  async #writeChunk(runs: readonly Run[]): Promise<void> {
+    const logId = runs[0]?.logId ?? 0;
+    const { from, to, oldest, newest } = joinSpans(runs);
+    const run = { logId, from, to, oldest, newest, bytes: joinBytes(runs) };
+    const key = this.#keys.chunk(logId, run);
+    await this.#repository.putIfAbsent(key, await encodeRecordObject(key, { runs: [run] }));
+  }
+}
+
+/** A single run may hold a large record, and is not copied. */
+function joinBytes(runs: readonly Run[]): Buffer {
+  return runs.length === 1 && runs[0] ? runs[0].bytes : Buffer.concat(runs.map(({ bytes }) => bytes));
+}
+
+/** Yields the batches under the checkpoints before the two newest ones, and then those checkpoints, oldest first. */
+export async function* listCompacted(
+  repository: Repository,
+  keys: HistoryKeys,
+  locks?: ObjectLocks,
+): AsyncIterable<string> {
+  const checkpoints = await listed(repository, keys.checkpoints, parseNumberedKey);
+  // The batches under a checkpoint were stored before the next one.
+  const unlocked = (await locks?.takeUnlocked(checkpoints, (one) => keys.checkpoint(one))) ?? checkpoints;
+  const oldestKept = Math.min((checkpoints.at(-1) ?? 0) - 1, unlocked.at(-1) ?? 0);
+  for await (const key of repository.list(keys.batches)) {
+    const batch = parseBatchKey(key);
+    if (batch !== undefined && batch.checkpoint >= oldestKept) break;
+    if (batch !== undefined) yield key;
+  }
+  yield* checkpoints.filter((number) => number < oldestKept).map((number) => keys.checkpoint(number));
+}

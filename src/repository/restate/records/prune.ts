@@ -1,0 +1,196 @@
+import { largest } from '../../../core/compare.ts';
+import { findExtent, type History } from '../../../core/restate/history.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { KnownDamage } from '../../checks/knownDamage.ts';
+import { filterUnlocked, listed } from '../../repository.ts';
+import { RestorePoints } from '../../restorePoints.ts';
+import { type BaseItem, type BaseRef, Bases, listChunks } from '../bases/bases.ts';
+import { findExpiredSets, type SetRetention } from './expiredSets.ts';
+import { encodeFloor, type Floor } from './format.ts';
+import { listCompacted } from './historyWriter.ts';
+import { parseChunkKey, parseNumberedKey } from './keys.ts';
+import { ObjectLocks } from './objectLocks.ts';
+import type { RecordArchive } from './recordArchive.ts';
+import { decideRetention } from './retention.ts';
+
+export interface PrunePolicy {
+  /** Every restorable moment from this time on stays restorable. */
+  readonly keepFrom: number;
+  readonly now: number;
+  /** The days of `repository.retention`. Objects that are still locked are left for a later prune. */
+  readonly lockedDays?: number | undefined;
+  /** Without it, all register sets are kept. */
+  readonly sets?: SetRetention | undefined;
+  /** Whether a later branch of the cluster is restorable. */
+  readonly isSuperseded?: boolean;
+}
+
+/** The objects that a prune deletes from one cluster's bases, record archive and register sets. */
+export interface ArchivePrune {
+  readonly bases: readonly BaseRef[];
+  /** The digests of the chunks that failed bases and interrupted prunes have left behind. */
+  readonly orphans: readonly string[];
+  readonly histories: readonly HistoryPrune[];
+  /** The keys of the register sets. */
+  readonly sets: readonly string[];
+  /** Why nothing is deleted. */
+  readonly skipped?: string;
+  /** Why the chunks of the deleted bases stay. */
+  readonly chunksSkipped?: string;
+}
+
+interface HistoryPrune {
+  readonly number: number;
+  /** Whether the whole history is deleted. */
+  readonly isExpired: boolean;
+  /** Written before any record is deleted, so that readers can tell pruned records from missing ones. */
+  readonly floor?: { readonly number: number; readonly logs: Floor };
+  readonly keys: readonly string[];
+}
+
+const PARALLEL_REQUESTS = 8;
+/** A younger chunk may belong to a base that is still being taken. */
+const ORPHAN_AFTER_MS = 86_400_000;
+
+/** Plans a prune without changing anything. See `decideRetention` for what is kept. */
+export async function planArchivePrune(archive: RecordArchive, policy: PrunePolicy): Promise<ArchivePrune> {
+  const { repository, fingerprint } = archive;
+  const { now, sets, isSuperseded } = policy;
+  const locks = new ObjectLocks(repository, policy);
+  const store = new Bases(repository, fingerprint);
+  const bases = await TaskPool.each(await store.list(), PARALLEL_REQUESTS, (ref) => store.read(ref));
+  const { histories, problems } = await archive.summarize();
+  const [problem] = problems;
+  if (problem !== undefined) {
+    const skipped = `${problem.key} is ${problem.state}, so it is not known which objects are still needed.`;
+    return { bases: [], orphans: [], histories: [], sets: [], skipped };
+  }
+  const points = new Set((await new RestorePoints(repository).list(String(fingerprint))).map(({ id }) => id));
+  const keepFrom = Math.min(policy.keepFrom, locks.lockedFrom);
+  const broken = await findBrokenBases(archive, bases);
+  const retention = decideRetention({ histories, bases, broken, points, keepFrom, now, isSuperseded });
+  const plans: HistoryPrune[] = [];
+  for (const history of histories)
+    plans.push(
+      retention.expiredHistories.includes(history)
+        ? await planExpiredHistory(archive, locks, history)
+        : await planHistory(archive, locks, history, retention.floors.get(history.number) ?? []),
+    );
+  const unlockedSets = sets && { ...sets, keepFrom: Math.min(sets.keepFrom, locks.lockedFrom) };
+  const expiredSets = unlockedSets ? await findExpiredSets(unlockedSets, fingerprint, retention.ranges) : [];
+  const oldBases = retention.expiredBases.filter(({ at }) => at < locks.lockedFrom);
+  const expiredBases = await filterUnlocked(repository, oldBases, ({ key }) => key);
+  const orphans = await store.findOrphans(bases, Math.min(now - ORPHAN_AFTER_MS, locks.lockedFrom));
+  const unreadable = bases.find((item) => 'problem' in item && !expiredBases.includes(item.ref));
+  return {
+    bases: expiredBases,
+    orphans: await filterUnlocked(repository, orphans, (digest) => store.chunkKey(digest)),
+    histories: plans.filter(({ isExpired, keys }) => isExpired || keys.length > 0),
+    sets: await filterUnlocked(repository, expiredSets, (key) => key),
+    ...(unreadable && {
+      chunksSkipped: `${unreadable.ref.key} is damaged and may list any snapshot chunk, so no chunk is deleted.`,
+    }),
+  };
+}
+
+async function findBrokenBases(
+  { repository, fingerprint }: RecordArchive,
+  items: readonly BaseItem[],
+): Promise<Set<string>> {
+  const { intact } = await KnownDamage.read(repository, fingerprint);
+  const usable = await new Bases(intact, fingerprint).storedChunks();
+  const broken = items.filter(
+    (item) => 'base' in item && !listChunks(item.base).every((one) => usable.has(one)),
+  );
+  return new Set(broken.map(({ ref }) => ref.id));
+}
+
+/** A history is deleted as a whole, so it stays while its start, or its newest object of any kind, is locked. */
+async function planExpiredHistory(
+  archive: RecordArchive,
+  locks: ObjectLocks,
+  { number, logs }: History,
+): Promise<HistoryPrune> {
+  const names = archive.keys(number);
+  const keys = await listed(archive.repository, names.prefix, (key) => key);
+  const prefixes = [
+    names.checkpoints,
+    names.floors,
+    names.batches,
+    ...logs.map(({ logId }) => names.chunks(logId)),
+  ];
+  const newest = prefixes.flatMap((prefix) => keys.findLast((key) => key.startsWith(prefix)) ?? []);
+  for (const key of [names.checkpoint(0), ...newest])
+    if (await locks.isLocked(key)) return { number, isExpired: false, keys: [] };
+  return { number, isExpired: true, keys };
+}
+
+async function planHistory(
+  archive: RecordArchive,
+  locks: ObjectLocks,
+  history: History,
+  needed: Floor,
+): Promise<HistoryPrune> {
+  const { repository } = archive;
+  const { number } = history;
+  const keys = archive.keys(number);
+  const byLog = await TaskPool.each(needed, PARALLEL_REQUESTS, async ({ logId, from }) => {
+    const below: string[] = [];
+    for await (const key of repository.list(keys.chunks(logId))) {
+      const chunk = parseChunkKey(key);
+      if (chunk !== undefined && chunk.from >= from) break;
+      if (chunk !== undefined && chunk.to <= from) below.push(key);
+    }
+    return await locks.takeUnlocked(below, (key) => key);
+  });
+  const unused = byLog.flat();
+  const hasChunks = unused.length > 0;
+  for await (const key of listCompacted(repository, keys, locks)) unused.push(key);
+  const isRaised = needed.some(({ logId, from }) => from > (findExtent(history, logId)?.from ?? from));
+  if (!isRaised || !hasChunks) return { number, isExpired: false, keys: unused };
+  const floors = await listed(repository, keys.floors, parseNumberedKey);
+  const oldFloors = await locks.takeUnlocked(
+    floors.map((old) => keys.floor(old)),
+    (key) => key,
+  );
+  // Readers use only the newest floor, so it must not be below an earlier one.
+  const logs = history.logs.map(({ logId, from }) => ({
+    logId,
+    from: largest(from, needed.find((log) => log.logId === logId)?.from ?? from),
+  }));
+  return {
+    number,
+    isExpired: false,
+    floor: { number: (floors.at(-1) ?? 0) + 1, logs },
+    keys: [...unused, ...oldFloors],
+  };
+}
+
+/**
+ * Deletes bases first and records afterwards, so that an interrupted prune never leaves a base without its records.
+ * Returns the deleted keys.
+ */
+export async function applyArchivePrune(archive: RecordArchive, plan: ArchivePrune): Promise<string[]> {
+  const { repository, fingerprint } = archive;
+  const deleted = await new Bases(repository, fingerprint).remove(plan.bases, plan.orphans);
+  const remove = async (keys: readonly string[]): Promise<void> => {
+    await TaskPool.each(keys, PARALLEL_REQUESTS, (key) => repository.delete(key));
+    for (const key of keys) deleted.push(key);
+  };
+  for (const { number, isExpired, floor, keys } of plan.histories) {
+    const names = archive.keys(number);
+    if (floor !== undefined) {
+      const key = names.floor(floor.number);
+      // A concurrent prune has written another floor, which may be lower.
+      if ((await repository.putIfAbsent(key, encodeFloor(key, floor.logs))) === 'exists') continue;
+    }
+    // Without its checkpoints and batches, an expired history reads as empty rather than as damaged.
+    const isState = (key: string): boolean => isExpired && parseChunkKey(key) === undefined;
+    await remove(keys.filter((key) => isState(key) && key.startsWith(names.batches)));
+    await remove(keys.filter((key) => isState(key) && !key.startsWith(names.batches)));
+    await remove(keys.filter((key) => !isState(key)));
+    if (isExpired) await remove([names.checkpoint(0)]);
+  }
+  await remove(plan.sets);
+  return deleted;
+}

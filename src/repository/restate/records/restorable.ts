@@ -1,0 +1,58 @@
+import { findExtent, type History } from '../../../core/restate/history.ts';
+import type { Base, BaseLog } from '../bases/format.ts';
+import type { ArchiveProblem } from './format.ts';
+import { type BaseTimes, isTakenDuring } from './moments.ts';
+
+/** The moments to which one history can restore the cluster, in milliseconds since 1970. Both ends are included. */
+export interface RestorableRange {
+  readonly history: number;
+  readonly from: number;
+  readonly until: number;
+}
+
+/** The fields of a base that decide which archived records it needs. */
+export interface BaseOutline extends Pick<Base, 'id' | 'at' | 'begunAt' | 'history'> {
+  readonly logs: readonly Pick<BaseLog, 'logId' | 'from' | 'end'>[];
+}
+
+/** Whether the records of this history continue the base's snapshots. */
+export function continuesBase(history: History, base: BaseOutline): boolean {
+  return (
+    isTakenDuring(base, history) &&
+    base.logs.every(({ logId, from, end }) => {
+      const extent = findExtent(history, logId);
+      return extent !== undefined && extent.from <= from && end <= extent.next;
+    })
+  );
+}
+
+/** Records that no usable object holds. Moments up to `intactUntil` end before them. */
+export interface Hole {
+  readonly logId: number;
+  readonly from: bigint;
+  readonly to: bigint;
+  readonly intactUntil: number;
+  readonly problem: ArchiveProblem;
+}
+
+/** Returns the holes that a restore from this base runs into. */
+export function findHolesAhead(base: BaseOutline, holes: readonly Hole[]): Hole[] {
+  return holes.filter(({ logId, to }) => base.logs.some((log) => log.logId === logId && log.from < to));
+}
+
+/**
+ * Adds the moments that an intact base serves: from its own time up to the first hole ahead of it. The bases of a
+ * history must be added oldest first.
+ */
+export function addRange(
+  ranges: RestorableRange[],
+  history: Pick<History, 'number'> & { readonly end: number },
+  { moment: at }: Pick<BaseTimes, 'moment'>,
+  ahead: readonly Hole[],
+): void {
+  const until = Math.min(history.end, ...ahead.map(({ intactUntil }) => intactUntil));
+  if (until < at) return;
+  const last = ranges.at(-1);
+  if (last === undefined || last.until < at) ranges.push({ history: history.number, from: at, until });
+  else ranges[ranges.length - 1] = { ...last, until: Math.max(last.until, until) };
+}

@@ -1,0 +1,2 @@
+export { assess } from './native/assess.ts';
+export { assessRestate } from './restate/assess.ts';

@@ -1,0 +1,1 @@
+export { observeReconfigure } from './observe.ts';

@@ -1,0 +1,1 @@
+export { planRepair } from './native/apply.ts';

@@ -1,0 +1,1 @@
+export { createPoint } from './create.ts';

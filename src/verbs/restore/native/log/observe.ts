@@ -1,0 +1,216 @@
+import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../../core/archive.ts';
+import type { Chain, Segment } from '../../../../core/chain.ts';
+import { largest } from '../../../../core/compare.ts';
+import { DrError } from '../../../../core/errors.ts';
+import {
+  deriveState,
+  findLoglet,
+  findVerdict,
+  type LogState,
+} from '../../../../core/findings/clusterState.ts';
+import { barred, runChecks } from '../../../../core/findings/findings.ts';
+import { endedSegments } from '../../../../core/findings/redundancy.ts';
+import type { LogId, LogletId, Position } from '../../../../core/ids.ts';
+import { liveMembers } from '../../../../core/reconstruct/candidates.ts';
+import { uncoveredInAnyStripe } from '../../../../core/reconstruct/segments.ts';
+import type { DataBackupDeps } from '../../../../engines/native/backupData.ts';
+import { type Cluster, requireRegister } from '../../../../engines/native/cluster.ts';
+import { observeCluster } from '../../../../engines/native/clusterState.ts';
+import { repositoryIdentity } from '../../../../repository/identity.ts';
+import { objectKey } from '../../../../repository/native/data/format.ts';
+import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
+import { TaskPool } from '../../../../system/concurrency.ts';
+import { observeReconfigure } from '../../../reconfigure/index.ts';
+import { assertRestoreFits, planRestore } from './apply.ts';
+import { namesDigest, readSound } from './objects.ts';
+import type { RestorePlan, RestoreState, SegmentInNeed } from './plan.ts';
+
+/**
+ * Finds the loglets whose end is final. Either the servers show that now, or a manifest does, since a manifest is
+ * written only after the end was seen to be final. Every loglet before a final one is final too.
+ */
+async function finalLoglets(
+  archive: LogArchive,
+  { logId, segments }: Chain,
+  ended: ReturnType<typeof endedSegments>,
+): Promise<Set<LogletId>> {
+  const seen = new Set(ended.map(({ info }) => info.logletId));
+  const manifests = await archive.segments(logId);
+  const last = segments.findLastIndex(
+    ({ logletId, end }) =>
+      seen.has(logletId) || manifests.some((one) => one.logletId === logletId && one.end === end),
+  );
+  return new Set(segments.slice(0, last + 1).map(({ logletId }) => logletId));
+}
+
+/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
+export async function observeAndPlan(
+  { cluster, archive }: DataBackupDeps,
+  logId: LogId,
+  acceptLoss: ReadonlySet<LogId>,
+): Promise<RestorePlan> {
+  const register = await requireRegister(cluster, logId);
+  const state = deriveState(await observeCluster(cluster));
+  const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
+  const log = state.logs.find((one) => one.logId === logId);
+  if (log === undefined)
+    throw new DrError('E_UNKNOWN_LOG', { message: `There is no log ${logId}. Nothing was changed.` });
+  const repositoryId = await repositoryIdentity(archive.repository);
+  if (repositoryId === undefined)
+    throw new DrError('E_CONFIG', {
+      message: `${archive.repository.url} was never used as a repository, and is empty. Nothing was changed.`,
+      hint: 'Check the address of the repository.',
+    });
+  const plan = planRestore({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    state: await observeRestore({ archive, cluster, repositoryId }, { ...log, register }),
+    final: await finalLoglets(archive, register, endedSegments(log, register)),
+    barred: barred(state, findings),
+    acceptLoss,
+  });
+  if (plan.decision === 'apply') assertRestoreFits(plan, register, state.observation.registerLimit);
+  return plan;
+}
+
+/**
+ * Trusts the servers' reports of their copies, but checks every byte in the repository, because the verdict depends on
+ * it. Changes nothing.
+ */
+async function observeRestore(
+  deps: { readonly archive: LogArchive; readonly cluster: Cluster; readonly repositoryId: string },
+  log: LogState & { readonly register: Chain },
+): Promise<RestoreState> {
+  const { archive, cluster, repositoryId } = deps;
+  const { reporter } = cluster;
+  const { register: chain, logId } = log;
+  const segments: SegmentInNeed[] = [];
+  for (const need of listNeeds(log)) {
+    const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
+    const held = await readHeld(archive, logId, need, (bytes) => stage.update(`${bytes} bytes`));
+    stage.done(`${held.objects} objects, ${held.bytes} bytes`);
+    segments.push({ ...need, ...held });
+  }
+  const endsLast = segments.some(({ place }) => place === 'last');
+  const noPlace = endsLast
+    ? (await observeReconfigure(cluster, logId, {}, { isEndDecided: true })).problem
+    : undefined;
+  const repository = { url: archive.repository.url, repositoryId };
+  const isSigned = archive.repository.signed !== undefined;
+  return { chain, repository, isSigned, segments, ...(noPlace !== undefined && { noPlace }) };
+}
+
+type Found = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
+type Need = Omit<SegmentInNeed, keyof Found>;
+
+function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
+  const { register, rebuilt } = log;
+  return register.segments.flatMap((segment): Need[] => {
+    const from = segment.start > register.trimPoint ? segment.start : register.trimPoint;
+    const verdict = findVerdict(log, segment.logletId);
+    const silent = [...new Set(verdict?.missing.flatMap((gap) => gap.wouldReturn) ?? [])];
+    if (segment.end !== undefined) {
+      const missing = verdict?.missing.map((gap) => ({ from: gap.from, to: gap.to })) ?? [];
+      return missing.length > 0 ? [{ segment, place: 'ended', from, missing, silent }] : [];
+    }
+    const last = rebuilt.end?.last;
+    const reached = last?.state === 'unsealable' ? last.tailAcceptingLoss : rolledBackTail(log, segment);
+    if (reached === undefined) return [];
+    const info = findLoglet(log, segment.logletId);
+    const copies = info === undefined ? [] : liveMembers(info);
+    const answering = new Set(copies.map(({ serverId }) => serverId));
+    const missing = reached > from ? uncoveredInAnyStripe({ from, to: reached }, segment, copies) : [];
+    const absent = segment.nodeset.map(({ serverId }) => serverId).filter((id) => !answering.has(id));
+    return [{ segment, place: 'last', from, missing, silent: absent, reached }];
+  });
+}
+
+/** The tail of a last loglet that can be sealed, but that ends below its backup. */
+function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Position | undefined {
+  if (loss === undefined) return rebuilt.beyondEnd.found;
+  if (loss.from <= rebuilt.trimPoint) return undefined;
+  const stored = last?.live.map(({ state }) => state.localTail) ?? [];
+  return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
+}
+
+/** The number of objects that are read and checked concurrently. */
+const READS = 4;
+const MAX_POSITION = (1n << 63n) - 1n;
+
+/**
+ * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and other objects
+ * with the same positions are used instead.
+ */
+async function readHeld(
+  archive: LogArchive,
+  logId: LogId,
+  { segment, from }: Need,
+  progress: (bytes: number) => void,
+): Promise<Found> {
+  const { logletId, end = MAX_POSITION } = segment;
+  const wanted = { from, to: end };
+  const checked = await soundObjects(archive, { logId, logletId, wanted }, progress);
+  const { used, gaps } = coverageOf(checked.sound, wanted);
+  const differs = await whereTheyDiffer(archive, { logId, logletId, wanted }, used);
+  return {
+    ...(differs !== undefined && { differs }),
+    held: within(wanted, without(wanted, gaps)),
+    objectsRead: namesDigest(used),
+    objects: used.length,
+    bytes: used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    damaged: checked.damaged,
+  };
+}
+
+async function soundObjects(
+  archive: LogArchive,
+  { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
+  progress: (bytes: number) => void,
+): Promise<{ sound: readonly DataObject[]; damaged: readonly string[] }> {
+  let rest = await archive.objects(logId, logletId);
+  const sound: DataObject[] = [];
+  const damaged: string[] = [];
+  let bytes = 0;
+  for (;;) {
+    const { used } = coverageOf(rest, wanted);
+    const unchecked = used.filter((object) => !sound.includes(object));
+    if (unchecked.length === 0) return { sound: used, damaged: damaged.sort() };
+    const bad = new Set<DataObject>();
+    await TaskPool.each(unchecked, READS, async (object) => {
+      if (await readSound(archive, { logId, logletId, object })) sound.push(object);
+      else bad.add(object);
+      bytes += object.sizeBytes;
+      progress(bytes);
+    });
+    damaged.push(...[...bad].map((object) => objectKey(archive.clusterId, logId, logletId, object)));
+    rest = rest.filter((object) => !bad.has(object));
+  }
+}
+
+/**
+ * Finds the first position at which two objects differ. The entries of a loglet never change, so objects that cover the
+ * same positions must hold the same entries, no matter who backed them up. If they differ, one is forged, and we cannot
+ * tell which. The check is cheap, because it compares only the few objects that were not chosen.
+ */
+async function whereTheyDiffer(
+  archive: LogArchive,
+  { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
+  used: readonly DataObject[],
+): Promise<Position | undefined> {
+  const chosen = new Set(used.map(({ sha256 }) => sha256));
+  for (const other of await archive.objects(logId, logletId)) {
+    const beside = used.filter((one) => one.from < other.to && other.from < one.to);
+    if (chosen.has(other.sha256) || within(wanted, [other]).length === 0) continue;
+    const theirs = await readSound(archive, { logId, logletId, object: other });
+    if (theirs === undefined) continue;
+    for (const one of beside) {
+      const ours = await archive.readObject(logId, logletId, one);
+      const first = theirs.find(({ position, payload }) => {
+        const same = ours[Number(position - one.from)];
+        if (position < one.from || !holds([wanted], position)) return false;
+        return same !== undefined && Buffer.compare(same.payload, payload) !== 0;
+      });
+      if (first !== undefined) return first.position;
+    }
+  }
+  return undefined;
+}

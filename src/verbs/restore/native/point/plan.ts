@@ -1,0 +1,138 @@
+import { z } from 'zod';
+import { lastSegment } from '../../../../core/chain.ts';
+import {
+  type Frozen,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from '../../../../core/codec/common.ts';
+import type { LogId } from '../../../../core/ids.ts';
+import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
+import { isRestoredFrom } from '../../../../core/restorePoint.ts';
+import { listOf } from '../../../../core/text.ts';
+import type { HeldLog, PointState } from '../../../../engines/native/observePoint.ts';
+import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
+import { unsignedAssumption } from '../../../../plans/text.ts';
+import { pointNameSchema } from '../../../../repository/restorePoint.ts';
+
+const plannedLogSchema = z.strictObject({
+  logId: logIdSchema,
+  from: positionSchema,
+  end: positionSchema,
+  objects: z.number().int().min(0),
+  bytes: z.number().int().min(0),
+  /**
+   * `there`: an earlier run restored the log. `to go on`: an earlier run restored its entries, but it does not accept
+   * appends yet.
+   */
+  state: z.enum(['to restore', 'to go on', 'there']),
+  /**
+   * The repository also holds the entries from `end` up to this position. They are later than the point, and are not
+   * restored.
+   */
+  laterTo: positionSchema.exactOptional(),
+});
+
+/** `restore --to POINT`: restores all logs of a lost cluster, as of one moment, into an empty cluster. */
+export const restorePointPlanSchema = z.strictObject({
+  ...planHead,
+  kind: z.literal('restore-point'),
+  command: z.literal('restore'),
+  repository: z.string(),
+  point: z.strictObject({
+    id: pointIdSchema,
+    name: pointNameSchema.exactOptional(),
+    at: z.number().int().min(0),
+    cluster: z.strictObject({ id: z.string(), name: z.string() }),
+  }),
+  /** The reachable servers of the new cluster, on which the logs can be placed. */
+  servers: z.array(serverIdSchema),
+  logs: z.array(plannedLogSchema),
+  /** Logs of the lost cluster that were created after the point. */
+  createdLater: z.array(logIdSchema),
+});
+export type RestorePointPlan = Frozen<z.infer<typeof restorePointPlanSchema>>;
+
+export const restorePointResultSchema = plannedResult(restorePointPlanSchema.shape, {
+  restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
+});
+
+/** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
+export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan> {
+  const { cluster, point, repository, servers } = observed;
+  const logs = observed.logs.map((held) => plannedLog(observed, held));
+  const problems = findProblems(observed);
+  const open = logs.filter(({ state }) => state !== 'there');
+  const decision = problems.length > 0 ? 'refuse' : open.length > 0 ? 'apply' : 'nothing to do';
+  const held = new Set(point.logs.map(({ logId }) => logId));
+  return {
+    schemaVersion: 1,
+    kind: 'restore-point',
+    command: 'restore',
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    decision,
+    problems,
+    needs: [],
+    given: [],
+    assumptions: decision === 'apply' ? [...ASSUMPTIONS, ...unsignedAssumption(observed)] : [],
+    repository,
+    point: {
+      id: point.id,
+      at: point.at,
+      cluster: point.cluster,
+      ...(point.name !== undefined && { name: point.name }),
+    },
+    servers: [...servers],
+    logs,
+    createdLater: observed.knownLogs.filter((logId) => !held.has(logId)),
+  };
+}
+
+const ASSUMPTIONS = [
+  'The lost cluster is gone or no longer in use. The restored cluster is a separate cluster, and the two are unaware of each other.',
+  'Data that applications keep outside the logs (snapshots, databases) is not newer than the restore point.',
+];
+
+function plannedLog(observed: PointState, held: HeldLog): RestorePointPlan['logs'][number] {
+  const { log, objects, bytes, heldTo } = held;
+  const { logId, from, end } = log;
+  const state = stateOf(observed, logId);
+  return { logId, from, end, objects, bytes, state, ...(heldTo > end && { laterTo: heldTo }) };
+}
+
+function stateOf({ registers, point, activeOn }: PointState, logId: LogId) {
+  const chain = registers.get(logId);
+  const first = chain?.segments[0];
+  if (chain === undefined || first?.end === undefined || !isRestoredFrom(point.id, logId, first.logletId))
+    return 'to restore';
+  const { logletId, durability, nodeset } = lastSegment(chain);
+  const isActive = containsCommitQuorum(
+    quorumSystem(durability, nodeset),
+    activeOn.get(logletId) ?? new Set(),
+  );
+  return isActive ? 'there' : 'to go on';
+}
+
+function findProblems(observed: PointState): string[] {
+  const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
+  if (cluster.clusterId === point.cluster.id)
+    return [
+      'The configuration describes the cluster from which the restore point was taken. A restored cluster needs a new id, so that returning servers and clients of the lost cluster cannot mix with it.',
+    ];
+  const taken = point.logs.filter(({ logId }) => {
+    const first = registers.get(logId)?.segments[0];
+    return first !== undefined && !isRestoredFrom(point.id, logId, first.logletId);
+  });
+  const holders = new Set(
+    strangers.filter(({ logId }) => !registers.has(logId)).map(({ serverId }) => serverId),
+  );
+  return listOf(
+    taken.length > 0 &&
+      `The cluster already has logs with the same names: ${taken.map(({ logId }) => logId).join(', ')}.`,
+    holders.size > 0 &&
+      `${[...holders].join(', ')} hold loglets of these logs that are not in the MetaStore.`,
+    servers.length === 0 && `No server can store the logs${complaints && `: ${complaints}`}.`,
+    ...logs.flatMap(({ problems }) => problems),
+  );
+}

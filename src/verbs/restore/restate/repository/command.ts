@@ -1,0 +1,150 @@
+import { type Options, usageError } from '../../../../cli/options.ts';
+import type { ExitCode } from '../../../../core/errorCatalogue.ts';
+import { DrError } from '../../../../core/errors.ts';
+import { type RestateConnection, restateDeps } from '../../../../engines/connection.ts';
+import { setOf } from '../../../../engines/restate/backup/pointCopies.ts';
+import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
+import { findClusterSigns } from '../../../../engines/restate/restore/oldCluster.ts';
+import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
+import { SnapshotDamage } from '../../../../engines/restate/restore/snapshots.ts';
+import { openPoints } from '../../../../engines/restorePoints.ts';
+import { finishPlan, type PlanApp } from '../../../../plans/flow.ts';
+import type { RestatePoint } from '../../../../repository/restorePoint.ts';
+import { unknownPoint } from '../../../../repository/restorePoints.ts';
+import { planRestoreCluster, restoreClusterKind } from './apply.ts';
+import { describeSearch } from './checks.ts';
+import { parseCopyRequest, resolveMapping } from './copy.ts';
+import { withDestination } from './destination.ts';
+import {
+  findClusterAt,
+  findPoint,
+  parseTime,
+  type Selected,
+  type SelectOptions,
+  selectPoint,
+  selectTime,
+} from './select.ts';
+import { observeNodes } from './target.ts';
+
+/**
+ * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from` says
+ * otherwise, the volumes are preferred.
+ */
+export async function usesVolumes(
+  connection: RestateConnection,
+  wanted: string,
+  options: Options,
+): Promise<boolean> {
+  const from = options.text('from');
+  if (from !== undefined && from !== 'volumes' && from !== 'repository')
+    throw usageError(`--from takes \`repository\` or \`volumes\`, not ${JSON.stringify(from)}.`);
+  const hasVolumeFlags =
+    from === 'volumes' || options.texts('lost').length + options.texts('acceptLoss').length > 0;
+  const hasRepositoryFlags =
+    from === 'repository' ||
+    options.flag('nearestProven') ||
+    parseCopyRequest(options) !== undefined ||
+    parseTime(wanted) !== undefined;
+  if (hasVolumeFlags && hasRepositoryFlags)
+    throw usageError(
+      '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. A restore from the repository needs empty nodes.',
+    );
+  if (hasVolumeFlags || hasRepositoryFlags) return hasVolumeFlags;
+  const point = await findPoint(connection, wanted);
+  if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
+  if (wanted !== 'latest') return point?.base === undefined;
+  // Without a fingerprint or a backup there is no cluster to look for in the repository. The restore from volumes
+  // reports that problem.
+  const isKnown =
+    connection.config.cluster.fingerprint !== undefined ||
+    (await connection.backups?.clusters())?.length === 1;
+  return !isKnown || (await findClusterAt(connection, Infinity)) === undefined;
+}
+
+async function mayHaveVolumes(connection: RestateConnection, point: RestatePoint): Promise<boolean> {
+  const { fingerprint = BigInt(point.cluster.fingerprint) } = connection.config.cluster;
+  if (fingerprint !== BigInt(point.cluster.fingerprint)) return false;
+  const { nodes } = await observeNodes(restateDeps(connection), setOf(point));
+  return nodes.some(({ state }) => state === 'old data') || nodes.every(({ state }) => state === 'silent');
+}
+
+/** Resolves a restore point, a time or `latest`, and reads everything that it needs. */
+async function select(
+  connection: RestateConnection,
+  wanted: string,
+  options: SelectOptions,
+): Promise<Selected> {
+  const time = wanted === 'latest' ? Infinity : parseTime(wanted);
+  if (time !== undefined) return await selectTime(connection, time, options);
+  const point = await findPoint(connection, wanted);
+  if (point === undefined) throw unknownPoint(openPoints(connection).repository, wanted);
+  return await selectPoint(connection, point, options);
+}
+
+/**
+ * Selects a moment without downloading its snapshots, and passes it to `restore`, which must begin with
+ * `stageSnapshots`. If anything is damaged, this selects again and reads every object. That finds an older base, or
+ * names the latest moment that can really be restored.
+ */
+export async function restoreReadingOnce<T>(
+  connection: RestateConnection,
+  { wanted, nearestProven }: { readonly wanted: string; readonly nearestProven: boolean },
+  restore: (selected: Selected) => Promise<T>,
+): Promise<T> {
+  const selected = await select(connection, wanted, { nearestProven, skipsSnapshots: true }).catch(
+    (error: unknown) => {
+      if (error instanceof DrError && error.code === 'E_NOT_RESTORABLE') return undefined;
+      throw error;
+    },
+  );
+  try {
+    if (selected !== undefined) return await restore(selected);
+  } catch (error) {
+    if (!(error instanceof SnapshotDamage)) throw error;
+    connection.reporter.warn(`${error.message} Checking whether another base can be used.`);
+  }
+  return await restore(await select(connection, wanted, { nearestProven }));
+}
+
+/** `restore --to` for Restate, onto empty nodes. */
+export async function restoreFromRepository(
+  app: PlanApp,
+  connection: RestateConnection,
+  wanted: string,
+  options: Options,
+): Promise<ExitCode> {
+  const accepted = options.texts('acceptUnproven');
+  if (accepted.some((value) => value !== 'cluster'))
+    throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
+  const deps = restateDeps(connection);
+  const nearestProven = options.flag('nearestProven');
+  const copyRequest = parseCopyRequest(options);
+  const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
+    const cluster = { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name };
+    const copy = copyRequest && resolveMapping(old, copyRequest);
+    const observed = await observeNodes(deps, old);
+    const empty = observed.nodes.filter(({ state }) => state === 'empty');
+    const search = describeSearch({ cluster, source: selection.source }, old, empty);
+    const life = copy ? undefined : await findClusterSigns({ deps, clock: app.clock }, search);
+    // A saved plan may be applied with other credentials, and a running cluster's destination is never written.
+    const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
+    const use = { old, isCopy: copy !== undefined, testsWriting };
+    const target = await withDestination(deps, observed, use);
+    const plannedAt = Math.floor(app.clock.now() / 1_000);
+    const plan = planRestoreCluster(selection, target, {
+      cluster,
+      plannedAt,
+      copy,
+      life,
+      requirements: readRequirements(copy ? isolateRegisters(old, copy, plannedAt) : old),
+      acceptRunning: options.texts('acceptRunning'),
+      isSigned: deps.backups?.repository.signed !== undefined,
+      acceptUnproven: accepted.length > 0,
+    });
+    return await finishPlan(app, connection, { plan, kind: restoreClusterKind }, options);
+  };
+  // A plan that is only shown or is saved for later must have been checked completely.
+  if (options.flag('apply') && options.text('planOut') === undefined)
+    return await restoreReadingOnce(connection, { wanted, nearestProven }, restore);
+  return await restore(await select(connection, wanted, { nearestProven }));
+}

@@ -1,0 +1,110 @@
+import { z } from 'zod';
+import type { Frozen } from '../../../../core/codec/common.ts';
+import { sumBy } from '../../../../core/compare.ts';
+import { placeOnNewNodes } from '../../../../core/restate/newCluster.ts';
+import type { FoundSet } from '../../../../core/restate/sets.ts';
+import type { ClusterNode } from '../../../../core/restate/values.ts';
+import type { RestateContext } from '../../../../engines/restate/observe/observe.ts';
+import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
+import { refillLoglet } from '../../../../engines/restate/restore/records.ts';
+import type { Layout } from '../../../../engines/restate/restore/registers.ts';
+import {
+  type Progress,
+  readBase,
+  readRecords,
+  readRegistersAt,
+  readRegistersFromBackup,
+  type Source,
+} from '../../../../engines/restate/restore/source.ts';
+import { Bases } from '../../../../repository/restate/bases/bases.ts';
+import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';
+import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
+import { TaskPool } from '../../../../system/concurrency.ts';
+import { withProgress } from '../../../../system/progress.ts';
+import { listFillersAndProbes } from '../../../rebuild-metastore/index.ts';
+import type { RestoreClusterPlan } from './plan.ts';
+
+/** The data of a plan, opened for loading into new nodes. A real restore and a test restore both use it. */
+export interface Loading extends RestateContext, Progress {
+  readonly plan: Pick<RestoreClusterPlan, 'logs' | 'plannedAt'>;
+  readonly source: Source;
+  /** The registers of the restored moment. */
+  readonly old: FoundSet;
+}
+
+export async function openSource(
+  backups: SetBackups,
+  named: RestoreClusterPlan['source'],
+): Promise<Pick<Loading, 'source' | 'old'>> {
+  const fingerprint = BigInt(named.fingerprint);
+  const bases = new Bases(backups.repository, fingerprint);
+  const base = await readBase(bases, bases.refOf(named.base));
+  const records = new RecordArchive(backups.repository, fingerprint);
+  const archive = named.history === undefined ? undefined : await records.open(named.history);
+  const source = { bases, base, archive };
+  const registers =
+    named.registers === undefined
+      ? await readRegistersAt(source, named.registerRecords ?? [])
+      : await readRegistersFromBackup(backups, base, named.registers);
+  return { source, old: decodeSet('backup', `base ${base.id}`, registers).set };
+}
+
+/** The nodes that joined the new cluster, as stored in the journal. `dialled` is the address at which we reach a node. */
+export const membersStepSchema = z.array(
+  z.object({
+    id: z.number(),
+    name: z.string(),
+    dialled: z.string(),
+    location: z.string(),
+    roles: z.array(z.string()),
+  }),
+);
+export type Members = Frozen<z.infer<typeof membersStepSchema>>;
+
+export function layOut({ plan, old }: Loading, members: Members): Layout {
+  const nodes = members.map(
+    ({ dialled, ...member }): ClusterNode => ({
+      ...member,
+      address: dialled,
+      generation: 1,
+      storageState: 'read-write',
+      metadataState: 'member',
+    }),
+  );
+  const logs = plan.logs.map(({ logId, from }) => ({ logId: Number(logId), from }));
+  const placement = placeOnNewNodes({ old, nodes, logs, plannedAt: plan.plannedAt });
+  return { old, placement, addresses: members.map(({ dialled }) => dialled) };
+}
+
+const LOGS_AT_A_TIME = 4;
+
+/** Stores each log's records, followed by its fillers, in a loglet that no chain names yet. */
+export async function storeRecords(loading: Loading, members: Members): Promise<void> {
+  const { plan, source, old, deps, clock } = loading;
+  const { loglets } = layOut(loading, members).placement;
+  const partitions = old.table?.partitions ?? [];
+  const total = sumBy(plan.logs, ({ from, end }) => Number(end - from));
+  const createdAt = plan.plannedAt * 1_000;
+  await withProgress(loading, { title: 'storing the records', total, unit: 'records' }, (advance) =>
+    TaskPool.each(plan.logs, LOGS_AT_A_TIME, async ({ logId, end, fillers }) => {
+      const loglet = loglets.get(Number(logId));
+      const log = source.base.logs.find((one) => one.logId === Number(logId));
+      const sender = partitions.find((one) => one.logId === Number(logId));
+      if (loglet === undefined || log === undefined || sender === undefined)
+        throw new Error(`base ${source.base.id} has no log ${logId}`);
+      const batches = fillers
+        ? listFillersAndProbes(BigInt(createdAt), sender, partitions, fillers.count)
+        : [];
+      await refillLoglet(
+        { access: deps.cluster.records, clock },
+        {
+          loglet,
+          holders: members.flatMap(({ id, dialled }) => (loglet.nodeset.includes(id) ? [dialled] : [])),
+          records: readRecords(source, log, end),
+          extra: { batches, createdAt },
+          advance,
+        },
+      );
+    }),
+  );
+}

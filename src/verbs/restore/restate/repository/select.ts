@@ -1,0 +1,278 @@
+import { usageError } from '../../../../cli/options.ts';
+import { omitUndefined } from '../../../../core/compare.ts';
+import { DrError } from '../../../../core/errors.ts';
+import { logId } from '../../../../core/ids.ts';
+import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
+import type { FoundSet } from '../../../../core/restate/sets.ts';
+import { setBackupDeps } from '../../../../engines/backups.ts';
+import type { RestateConnection } from '../../../../engines/connection.ts';
+import { theOnlyCluster } from '../../../../engines/restate/backup/registerSets.ts';
+import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
+import {
+  checkPoint,
+  findRestorable,
+  type Restorable,
+  type Search,
+  type SearchDeps,
+} from '../../../../engines/restate/restore/cut.ts';
+import {
+  countSnapshotBytes,
+  type Damage,
+  readRegistersAt,
+  toDamage,
+} from '../../../../engines/restate/restore/source.ts';
+import { openPoints } from '../../../../engines/restorePoints.ts';
+import { Bases } from '../../../../repository/restate/bases/bases.ts';
+import { type Ancestor, listLineage } from '../../../../repository/restate/bases/origins.ts';
+import { listUncheckedSnapshots } from '../../../../repository/restate/records/moments.ts';
+import type { RestatePoint } from '../../../../repository/restorePoint.ts';
+import { pickPoint } from '../../../../repository/restorePoints.ts';
+import type { Selection } from './plan.ts';
+
+/** Turns the value of `--to` into a checked cut. */
+
+/**
+ * Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. A relative time
+ * must have been made absolute before.
+ */
+export function parseTime(text: string): number | undefined {
+  const moment = parseMoment(text);
+  if (moment !== undefined && 'at' in moment) return moment.at;
+  if (!/^\d{4}-|^\d\d?:|\s/.test(text)) return undefined;
+  throw usageError(`--to takes ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
+}
+
+/** Formats a moment so that `--to` accepts it and restores exactly that moment. */
+export function formatTime(at: number): string {
+  return new Date(at).toISOString();
+}
+
+export interface SelectOptions {
+  readonly nearestProven?: boolean;
+  /** See `SearchDeps`. */
+  readonly skipsSnapshots?: boolean;
+}
+
+function searchDeps(
+  connection: RestateConnection,
+  { skipsSnapshots = false }: SelectOptions = {},
+): SearchDeps {
+  return {
+    skipsSnapshots,
+    backups: setBackupDeps(connection).backups,
+    reporter: connection.reporter,
+    clock: connection.clock,
+  };
+}
+
+/** The configured cluster, followed by the clusters that earlier restores have replaced. */
+async function* listOwnLineage(connection: RestateConnection): AsyncIterable<Ancestor> {
+  const { backups } = searchDeps(connection);
+  yield* listLineage(
+    backups.repository,
+    connection.config.cluster.fingerprint ?? (await theOnlyCluster(backups)),
+  );
+}
+
+/** Finds a restore point of the configured cluster, or of one that it has replaced. */
+export async function findPoint(
+  connection: RestateConnection,
+  wanted: string,
+): Promise<RestatePoint | undefined> {
+  const points = openPoints(connection);
+  const { fingerprint } = connection.config.cluster;
+  const clusters = fingerprint === undefined ? [undefined] : listLineage(points.repository, fingerprint);
+  for await (const ancestor of clusters) {
+    const cluster = ancestor?.fingerprint.toString();
+    if (pickPoint(await points.list(cluster), wanted) === undefined) continue;
+    const point = await points.find(wanted, cluster);
+    return point.engine === 'restate' ? point : undefined;
+  }
+  return undefined;
+}
+
+/** Finds the cluster that ran at this time. For `Infinity`, it is the newest one that has a base. */
+export async function findClusterAt(connection: RestateConnection, at: number): Promise<bigint | undefined> {
+  const { repository } = searchDeps(connection).backups;
+  for await (const { fingerprint, since } of listOwnLineage(connection))
+    if (at === Infinity ? (await new Bases(repository, fingerprint).list()).length > 0 : since <= at)
+      return fingerprint;
+  return undefined;
+}
+
+export interface Selected {
+  readonly selection: Selection;
+  /** The registers of the restored moment. */
+  readonly old: FoundSet;
+}
+
+/** Reads everything that a point needs. Throws `E_NOT_RESTORABLE`, with the alternative, if an object is unusable. */
+export async function selectPoint(
+  connection: RestateConnection,
+  point: RestatePoint,
+  options: SelectOptions,
+): Promise<Selected> {
+  const deps = searchDeps(connection, options);
+  const fingerprint = BigInt(point.cluster.fingerprint);
+  if (point.base === undefined)
+    throw new DrError('E_NOT_RESTORABLE', {
+      message: `The repository does not hold the data of restore point ${point.id}. Nothing was changed.`,
+      hint: `Restore it onto copies of the nodes’ volumes: \`vlog-dr restore --to ${point.id} --from volumes\`.`,
+    });
+  try {
+    const named = { id: point.id, ...omitUndefined({ name: point.name }) };
+    return await toSelected(await checkPoint(deps, fingerprint, point.base), { point: named, warnings: [] });
+  } catch (error) {
+    const damage = [toDamage(error)];
+    const { found } = await findRestorable(deps, fingerprint, point.base.at);
+    throw notRestorable(`Restore point ${point.name ?? point.id}`, damage, found?.cut.at);
+  }
+}
+
+/** Reads everything that a point needs. Returns `undefined` if the repository does not hold the point's data. */
+export async function verifyPointData(
+  connection: RestateConnection,
+  { base, cluster }: RestatePoint,
+): Promise<{ readonly problems: readonly string[]; readonly bytes?: number } | undefined> {
+  if (base === undefined) return undefined;
+  try {
+    const { bytes } = await checkPoint(searchDeps(connection), BigInt(cluster.fingerprint), base);
+    return { problems: [], bytes };
+  } catch (error) {
+    return { problems: [toDamage(error).message] };
+  }
+}
+
+/**
+ * `latest` chooses a proven cut automatically if that cut is at most this much earlier. The archive lags by about as
+ * much anyway.
+ */
+const NEGLIGIBLE_MS = 1_000;
+
+/** Reads everything that a moment needs. `Infinity` stands for the latest moment. */
+export async function selectTime(
+  connection: RestateConnection,
+  wanted: number,
+  options: SelectOptions,
+): Promise<Selected> {
+  const { nearestProven = false } = options;
+  const deps = searchDeps(connection, options);
+  const title = wanted === Infinity ? 'The latest moment' : formatTime(wanted);
+  const { found, damage, isShortened } = await searchLineage(connection, deps, wanted);
+  const isShort = isShortened || (wanted !== Infinity && !nearestProven && found?.cut.at !== wanted);
+  if (found === undefined || isShort) throw notRestorable(title, damage, found?.cut.at);
+  const warnings = damage.map(({ message }) => `${message} This restore does not need it.`);
+  const { cut, proven } = found;
+  if (cut.proof !== undefined) return await toSelected(found, { warnings });
+  const isClose = wanted === Infinity && cut.at - (proven?.at ?? 0) <= NEGLIGIBLE_MS;
+  if (proven !== undefined && (nearestProven || isClose))
+    return await toSelected({ ...found, cut: proven }, { warnings });
+  const point =
+    proven === undefined
+      ? await findPointBefore(connection, found.source.base.cluster.fingerprint, cut.at)
+      : undefined;
+  if (!nearestProven)
+    return await toSelected(found, {
+      warnings,
+      ...omitUndefined({ nearestProven: proven?.at ?? point?.at }),
+    });
+  if (point !== undefined) return await selectPoint(connection, point, options);
+  throw new DrError('E_NOT_RESTORABLE', {
+    message: `No cut up to ${formatTime(cut.at)} can be proven consistent. Nothing was changed.`,
+    hint: 'Plan again without `--nearest-proven`.',
+  });
+}
+
+/**
+ * Searches the cluster that ran at the wanted time. An earlier release dated a restore by the operator's clock, so that
+ * date decides only if no cluster's bases and records do.
+ */
+async function searchLineage(
+  connection: RestateConnection,
+  deps: SearchDeps,
+  wanted: number,
+): Promise<Search> {
+  let byDate: Search | undefined;
+  for await (const { fingerprint, since } of listOwnLineage(connection)) {
+    if (wanted === Infinity && (await new Bases(deps.backups.repository, fingerprint).list()).length === 0)
+      continue;
+    const search = await findRestorable(deps, fingerprint, wanted);
+    if (search.found !== undefined) return search.found.cut.at === wanted ? search : (byDate ?? search);
+    if (since > wanted) continue;
+    byDate ??= search;
+    if (wanted === Infinity || search.damage.length > 0) break;
+  }
+  return byDate ?? { damage: [], isShortened: false };
+}
+
+async function findPointBefore(
+  connection: RestateConnection,
+  fingerprint: string,
+  at: number,
+): Promise<RestatePoint | undefined> {
+  const points = openPoints(connection);
+  for (const ref of (await points.list(fingerprint)).toReversed()) {
+    const item = ref.at <= at ? await points.read(ref) : undefined;
+    if (item !== undefined && 'point' in item && item.point.engine === 'restate' && item.point.base)
+      return item.point;
+  }
+  return undefined;
+}
+
+function notRestorable(title: string, damage: readonly Damage[], latest: number | undefined): DrError {
+  const reasons =
+    damage.length > 0 ? damage.map(({ message }) => message) : ['The repository does not cover it.'];
+  const alternative =
+    latest === undefined
+      ? 'No earlier moment can be restored either.'
+      : `The latest moment that can still be restored is ${formatTime(latest)}.`;
+  return new DrError('E_NOT_RESTORABLE', {
+    message: `${title} cannot be restored. ${reasons.join(' ')} ${alternative} Nothing was changed.`,
+    hint:
+      latest === undefined
+        ? '`vlog-dr backups list` and `vlog-dr restore-point list` show what the repository holds.'
+        : `Run \`vlog-dr restore --to ${formatTime(latest)}\`.`,
+    context: { objects: damage.map(({ key }) => key), latestRestorable: latest ?? null },
+  });
+}
+
+async function toSelected(
+  { source, cut, assumesIdleFrom, assumesClockAhead }: Restorable,
+  rest: Pick<Selection, 'point' | 'nearestProven' | 'warnings'>,
+): Promise<Selected> {
+  const { bases, base, archive } = source;
+  const { records, services } = cut.inForce;
+  const registers = await readRegistersAt(source, records);
+  const { set: old, damaged } = decodeSet('backup', `base ${base.id}`, registers);
+  if (old.nodes === undefined || old.chains === undefined || old.table === undefined)
+    throw new DrError('E_BAD_SNAPSHOT', {
+      message: `The registers of base ${base.id} cannot be used. ${damaged.join(' ')} Nothing was changed.`,
+    });
+  const uncheckedSnapshots = listUncheckedSnapshots(base);
+  const selection: Selection = {
+    ...rest,
+    at: cut.at,
+    ...omitUndefined({ proof: cut.proof, assumesIdleFrom, assumesClockAhead }),
+    ...(uncheckedSnapshots.length > 0 && { uncheckedSnapshots }),
+    services,
+    source: {
+      repository: bases.repository.url,
+      fingerprint: base.cluster.fingerprint,
+      base: { id: base.id, at: base.at },
+      ...omitUndefined({ history: archive?.history.number }),
+      ...(records.length > 0 && { registerRecords: records }),
+    },
+    logs: base.logs.map((log) => {
+      const count = cut.fillers?.get(log.logId);
+      return {
+        logId: logId(String(log.logId)),
+        from: log.from,
+        end: cut.ends.get(log.logId) ?? log.end,
+        snapshotBytes: countSnapshotBytes({ logs: [log] }),
+        ...(count !== undefined && { fillers: { count } }),
+      };
+    }),
+    replication: old.chains.defaultReplication ?? { node: 1 },
+  };
+  return { selection, old };
+}

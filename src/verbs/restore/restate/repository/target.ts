@@ -1,0 +1,91 @@
+import { attempt, DrError, ignorePortError, isPortError } from '../../../../core/errors.ts';
+import type { NodeEvidence } from '../../../../core/restate/evidence.ts';
+import { makeLogletId, showsExistence } from '../../../../core/restate/loglets.ts';
+import { sameAddress } from '../../../../core/restate/setEvidence.ts';
+import type { FoundSet } from '../../../../core/restate/sets.ts';
+import type { NodeLocation } from '../../../../engines/restate/cluster.ts';
+import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
+import {
+  detectStoreKind,
+  isOfAnother,
+  type RestateDeps,
+} from '../../../../engines/restate/observe/observe.ts';
+import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
+import type { Target, TargetNode } from './plan.ts';
+
+/** Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing. */
+export async function observeNodes(deps: RestateDeps, old: FoundSet): Promise<Target> {
+  const { cluster, processControl } = deps;
+  const known = await cluster.observe();
+  const others = processControl.locations.filter(
+    (location) => !known.some(({ address }) => sameAddress(address, location.address)),
+  );
+  const observed = [
+    ...known,
+    ...(await Promise.all(others.map(({ address }) => cluster.observeNode(address)))),
+  ];
+  const store = await attempt(() => cluster.registers.readAll());
+  const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
+  // An interrupted restore leaves a cluster that has neither logs nor partitions. It holds no data.
+  const isUsed = (stored?.table?.partitions.length ?? 0) + (stored?.chains?.logs.size ?? 0) > 0;
+  const isBare = stored?.nodes !== undefined && !isUsed;
+  const nodes = await Promise.all(observed.map((node) => classify(deps, node, { old, isBare })));
+  const kind = detectStoreKind(cluster.registers);
+  const problems = isUsed
+    ? ['The metadata store is not empty. Give the new nodes an empty one.']
+    : kind === 'etcd' && isPortError(store)
+      ? [`The etcd is unreachable (${store.message}). Start an empty one.`]
+      : [];
+  return { nodes, problems };
+}
+
+async function classify(
+  deps: RestateDeps,
+  { address, answer }: NodeEvidence,
+  { old, isBare }: { readonly old: FoundSet; readonly isBare: boolean },
+): Promise<TargetNode> {
+  const location = deps.processControl.locations.find((one) => sameAddress(one.address, address));
+  const named = { address, ...(location && { name: location.name }) };
+  if (answer.kind === 'silent') return { ...named, state: await classifyStopped(deps, location) };
+  const { roles, clusterName, node, metadataServer } = answer.ident;
+  const joined = cachedNodes({ address, answer });
+  const version = joined?.nodes.find(({ id }) => id === node?.id)?.version;
+  const capabilities = await ignorePortError(() => deps.cluster.capabilities(address));
+  const running = { ...named, roles, clusterName, version, capabilities };
+  if (isBare) return { ...running, state: 'empty' };
+  if (node !== undefined) {
+    const isOld = joined?.fingerprint === old.nodes?.fingerprint;
+    return { ...running, state: isOld ? 'old data' : 'in use' };
+  }
+  const hasStore = metadataServer === 'MEMBER' || metadataServer === 'STANDBY';
+  const hasData = hasStore || (roles.includes('log-server') && (await hasLoglets(deps, address, old)));
+  return { ...running, state: hasData ? 'old data' : 'empty' };
+}
+
+async function classifyStopped(
+  { processControl }: RestateDeps,
+  location?: NodeLocation,
+): Promise<TargetNode['state']> {
+  if (location?.dataDir === undefined) return 'silent';
+  const withoutData = processControl.controlledBy === 'tool' ? 'stopped' : 'silent';
+  try {
+    const marker = await processControl.marker(location.dataDir, location.name);
+    if (isOfAnother(marker, location.name, processControl.locations)) return withoutData;
+    return (marker.nodeId ?? marker.fingerprint) === undefined ? withoutData : 'old data';
+  } catch (error) {
+    if (error instanceof DrError && error.code === 'E_USAGE') return withoutData;
+    if (isPortError(error) || (error instanceof DrError && error.code === 'E_NODE_CONTROL')) return 'silent';
+    throw error;
+  }
+}
+
+const NEWEST_SEGMENTS = 4;
+
+/** Looks for the old cluster's newest loglets, and for the ones that the restore is going to write. */
+async function hasLoglets({ cluster }: RestateDeps, address: string, { chains }: FoundSet): Promise<boolean> {
+  const ids = [...(chains?.logs ?? [])].flatMap(([logId, segments]) => [
+    makeLogletId(logId, 0),
+    ...segments.slice(-NEWEST_SEGMENTS).flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : [])),
+  ]);
+  return ((await ignorePortError(() => cluster.copies(address, ids))) ?? []).some(showsExistence);
+}

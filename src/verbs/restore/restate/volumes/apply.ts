@@ -1,0 +1,329 @@
+import { z } from 'zod';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { attempt, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
+import { logsText } from '../../../../core/logNames.ts';
+import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
+import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
+import { CHAINS } from '../../../../core/restate/values.ts';
+import { listOf, momentText } from '../../../../core/text.ts';
+import { beginWith } from '../../../../engines/restate/backup/partitionSnapshots.ts';
+import {
+  askForCopies,
+  copiesStepSchema,
+  type HeldLog,
+  lackingText,
+  setOf,
+} from '../../../../engines/restate/backup/pointCopies.ts';
+import { saveSet, takeSet } from '../../../../engines/restate/backup/registerSets.ts';
+import type { RegisterKeep } from '../../../../engines/restate/cluster.ts';
+import { registerValue } from '../../../../engines/restate/format/encode.ts';
+import {
+  awaitNodesJoined,
+  identAt,
+  missingStepSchema,
+  pollNodes,
+} from '../../../../engines/restate/nodes/nodeControl.ts';
+import { describeUnconfirmed, findTail } from '../../../../engines/restate/observe/tails.ts';
+import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
+import { restatePoint } from '../../../../engines/restorePoints.ts';
+import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../../plans/flow.ts';
+import { nodeStep } from '../../../../plans/nodeSteps.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import { recapRollback } from '../../../../plans/recap.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { endingText, notJoined, pointTitle, titleOf } from '../../../../plans/text.ts';
+import type { Repository } from '../../../../repository/repository.ts';
+import type { RestatePoint } from '../../../../repository/restorePoint.ts';
+import type { Reporter } from '../../../../system/ports.ts';
+import { retry } from '../../../../system/retry.ts';
+import {
+  draftRestore,
+  findFrozenElections,
+  hasCopy,
+  isPart,
+  type Restored,
+  type RestoreRegistersPlan,
+  restoredLogsStepSchema,
+  savedAsStepSchema,
+} from './plan.ts';
+
+interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
+  readonly point: RestatePoint;
+  readonly keep: RegisterKeep;
+  readonly reporter: Reporter;
+  /** Where Restate keeps snapshots of its partitions. */
+  readonly partitionSnapshots?: Repository;
+}
+
+/** Nodes open their stores before they answer, which can take a long time. */
+const FILLING = { forMs: 120_000, everyMs: 250 };
+
+/**
+ * Restarts a cluster at a restore point. The order matters:
+ *
+ *   - All nodes stop before any is changed, so that no part of the old cluster keeps running.
+ *   - The copies of the metadata store and of the partitions' state are from different moments after the point, so they
+ *     are set aside.
+ *   - Nodes that wait for a store accept no records, but report what their logs hold. If records are missing, the run
+ *     ends before any write.
+ *   - The log-servers keep the records after the point. The new registers are backed up, because a rebuild from the
+ *     log-servers alone would bring those records back.
+ *
+ * Nothing is deleted, so a killed run can be resumed or started again with the same copies.
+ */
+function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput, Restored> {
+  const { nodes, point, store, hasSnapshots } = plan;
+  const [held, retained] = [stepResult(copiesStepSchema), stepResult(savedAsStepSchema)];
+  const [missing, tails] = [stepResult(missingStepSchema), stepResult(restoredLogsStepSchema)];
+  const backedUp = stepResult(z.boolean().default(true));
+  return {
+    steps: [
+      {
+        name: 'look again',
+        isReadOnly: true,
+        describe: 'Continue only if no node has started serving calls since the plan was made.',
+        run: assertNoOtherCluster,
+      },
+      ...nodes.map(({ name }) =>
+        nodeStep(name, `stop ${name}`, `Stop ${name}, if it is running.`, (processControl, node) =>
+          processControl.stop(node, 'at once'),
+        ),
+      ),
+      ...nodes.filter(hasCopy).map(({ name }) =>
+        nodeStep(
+          name,
+          `set aside ${name}`,
+          `Move ${store === 'builtin' ? 'the metadata store and ' : ''}the partition state aside in the volume copy of ${name}. Its logs stay in place.`,
+          async (processControl, node, runId) => {
+            await processControl.setMetadataAside(node, runId);
+            await processControl.setPartitionsAside(node, runId);
+          },
+        ),
+      ),
+      ...nodes
+        .filter(isPart)
+        .map(({ name }) =>
+          nodeStep(
+            name,
+            `start ${name}`,
+            `Start ${name}, which then waits for a metadata store.`,
+            (processControl, node) => processControl.start(node),
+          ),
+        ),
+      held.from({
+        name: 'check the copies',
+        describe: 'Continue only if the copies together hold every record up to the restore point.',
+        run: checkCopies,
+      }),
+      hasSnapshots && {
+        name: 'partition snapshots',
+        describe:
+          'Make Restate start its partitions from the snapshots taken before the restore point, and keep a copy of its current snapshot lists. Nothing is deleted.',
+        run: beginWithSnapshots,
+      },
+      retained.from({
+        name: 'keep',
+        describe: 'Save the registers to be written to a file that only you can read.',
+        run: (input) => saveRegisters(input, held.value),
+      }),
+      {
+        name: 'fill',
+        describe: `Write the registers as of ${momentText(point.at)}. Each log ends where it ended then, and continues in a new segment.`,
+        run: (input) => fill(input, retained.value),
+      },
+      missing.from({
+        name: 'await the nodes',
+        describe: 'Wait until every node has joined with these registers.',
+        run: (input) =>
+          awaitNodesJoined(input, nodes.filter(isPart), (versions) => (versions.get(CHAINS) ?? 0) > 0),
+      }),
+      backedUp.from({
+        name: 'back up',
+        describe:
+          'Back up these registers, because a rebuild from the log-servers alone would bring back the records that were left out.',
+        run: backUp,
+      }),
+      tails.from({
+        name: 'verify',
+        describe: 'Call every partition as a client would, until it has applied its log and answers.',
+        run: (input: RestoreInput) => Promise.all(plan.logs.map((log) => findTail(input, log))),
+      }),
+      {
+        name: 'freeze elections',
+        describe:
+          'Freeze the leader elections that were frozen at the point. This comes last, so that leaders can be elected first.',
+        isNeeded: (input) => findFrozenElections(setOf(input.point)).length > 0,
+        run: (input) => freezeElections(input, findFrozenElections(setOf(input.point))),
+      },
+    ],
+    result: () => ({
+      logs: held.value.map((log) => ({
+        ...log,
+        ...(tails.value.find(({ logId }) => logId === log.logId) ?? { writable: false }),
+      })),
+      missing: missing.value,
+      keptAs: retained.value,
+      backedUp: backedUp.value,
+    }),
+  };
+}
+
+async function fill({ keep, clock, deps }: RestoreInput, keptAs: string): Promise<void> {
+  const values = await keep.load(keptAs);
+  // A store that was provisioned a moment ago has no leader yet. Each write is idempotent.
+  const write = () => retry(clock, FILLING, () => deps.cluster.registers.fill(values), mayPassWhileFilling);
+  if (isPortError(await attempt(write, 'conflict'))) throw provisionedByAnother();
+}
+
+function provisionedByAnother(): DrError {
+  return new DrError('E_PLAN_OUT_OF_DATE', {
+    message: 'Something else provisioned the nodes while they were waiting for the restored registers.',
+    hint: `${PROVISIONING_ADVICE} Then stop the nodes, put fresh copies of their volumes in place, and plan again.`,
+  });
+}
+
+async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void> {
+  const nodes = await deps.cluster.observe();
+  const serving = plan.nodes.filter(
+    ({ address, state }) => state !== 'serves' && identAt(nodes, address)?.node !== undefined,
+  );
+  if (serving.length === 0) return;
+  throw new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `${serving.map(({ name }) => name).join(', ')} started serving calls after the plan was made. Nothing was changed.`,
+    hint: `Plan again. The nodes must not be provisioned in the meantime. ${PROVISIONING_ADVICE}`,
+  });
+}
+
+/** A node that was started a moment ago may be too busy to answer in time. */
+const MOST_TRIES = 3;
+
+/** Every node that has a volume copy must answer, because any of them may hold the only copy of a record. */
+async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
+  const { deps, plan, point } = input;
+  const copies = plan.nodes.filter(hasCopy);
+  await pollNodes(input, (nodes) => copies.every(({ address }) => identAt(nodes, address) !== undefined));
+  const ask = () => askForCopies(deps.cluster, { point, copies, logs: plan.logs });
+  let { logs, silent } = await ask();
+  for (let tries = 1; silent.length > 0 && tries < MOST_TRIES; tries += 1) ({ logs, silent } = await ask());
+  const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
+  if (names.length > 0)
+    throw new DrError('E_UNREACHABLE', {
+      message: `${names.join(', ')} did not report which records their logs hold. No register was written; the nodes are waiting, and their logs are unchanged.`,
+      hint: `Check the output of the node. If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
+    });
+  const lacking = lackingText(logs);
+  if (lacking.length === 0) return logs;
+  throw new DrError('E_POSITIONS_LOST', {
+    message: `The copies lack records from before the restore point: ${lacking.join('; ')}. No register was written; the nodes are waiting, and their logs are unchanged.`,
+    hint: 'A copy taken before the restore point lacks the records written in between. Use copies taken after it, or choose an earlier point from `vlog-dr restore-point list`.',
+  });
+}
+
+async function beginWithSnapshots({ plan, partitionSnapshots, journal }: RestoreInput): Promise<void> {
+  if (partitionSnapshots === undefined) return;
+  await Promise.all(
+    plan.logs.map(({ logId: id, snapshot }) =>
+      beginWith(partitionSnapshots, {
+        partitionId: Number(id),
+        runId: journal.runId,
+        ...(snapshot !== undefined && { snapshot }),
+      }),
+    ),
+  );
+}
+
+async function saveRegisters({ plan, point, deps, keep, journal }: RestoreInput, held: readonly HeldLog[]) {
+  const set = setOf(point);
+  const evidence = {
+    configured: { name: deps.name, fingerprint: BigInt(point.cluster.fingerprint) },
+    sets: [set],
+    markers: [],
+    observed: [],
+    stored: new Map(),
+    stated: { plannedAt: plan.plannedAt },
+  };
+  const registers = registersAtPoint(evidence, new Map(held.map((log) => [Number(log.logId), log])));
+  const values = new Map(registers.map((register) => [register.key, registerValue(register)]));
+  return await keep.save(journal.runId, values);
+}
+
+/** Returns false if the repository cannot be written. The restored cluster works without the backup. */
+async function backUp({ deps, reporter }: RestoreInput): Promise<boolean> {
+  const { cluster, backups, name, fingerprint } = deps;
+  if (backups === undefined) return false;
+  const expected = { name, ...(fingerprint !== undefined && { fingerprint }) };
+  const taken = await takeSet(cluster, expected);
+  const failure = await attempt(() => saveSet({ cluster, backups, expected }, taken));
+  if (isPortError(failure)) reporter.warn(`The registers were not backed up: ${reasonOf(failure)}`);
+  return !isPortError(failure);
+}
+
+export const restoreRegistersKind: PlanKind<RestoreRegistersPlan> = {
+  recap: ({ point }) => [recapRollback(point.at)],
+  steps: restoreSteps,
+  text: restoreRegistersText,
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE'),
+  apply: async (plan, { connection, journal, keep, deps, clock }) => {
+    const { repository: _, ...found } = await restatePoint(connection, plan.point.id);
+    const input = { ...found, plan, journal, keep, deps, clock, reporter: connection.reporter };
+    const restored = await runProcedure(restoreSteps(plan), input);
+    const isWhole = restored.missing.length === 0 && restored.logs.every(({ writable }) => writable);
+    return {
+      results: restored,
+      text: restoredRegistersText(plan, restored),
+      exit: isWhole && restored.backedUp ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+const COPY = {
+  found: 'a copy of its volume is in place',
+  told: 'on another host: a copy of its volume must be in place',
+  missing: 'NO COPY: the cluster starts without it',
+  'not needed': 'has no logs, and starts empty',
+} as const;
+
+/** Formats the plan of a whole-cluster restore for the operator to review. */
+function restoreRegistersText(plan: RestoreRegistersPlan): string {
+  const { point, nodes, logs } = plan;
+  const at = momentText(point.at);
+  return [
+    titleOf(plan, `restore the cluster to restore point ${pointTitle(point)}`),
+    `The cluster returns to its state of ${at}. All later changes are discarded.`,
+    ...nodes.map(({ id, name, copy }) => `  ${name} (${id}): ${COPY[copy]}`),
+    ...logs.map(({ logId, from, end, snapshot }) => {
+      const begins = snapshot === undefined ? '' : `snapshot ${snapshot.id}, then `;
+      return `  partition ${logId}: ${begins}its log from ${from} to ${end}`;
+    }),
+    ...endingText(plan),
+  ].join('\n');
+}
+
+function restoredRegistersText(
+  { point }: RestoreRegistersPlan,
+  { logs, missing, backedUp }: Restored,
+): string {
+  const silent = logs.filter(({ writable }) => !writable);
+  const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
+  return [
+    `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: the cluster is as it was on ${momentText(point.at)}.`,
+    ...logs.map(({ logId, end, later, writable, ...why }) =>
+      [
+        `  log ${logId}: every record before ${end} is there${later > 0n ? `; ${later} later ones are left out` : ''}.`,
+        writable
+          ? `Partition ${logId} answers calls.`
+          : `Partition ${logId} ${describeUnconfirmed(why, 'DOES NOT ANSWER yet')}.`,
+      ].join(' '),
+    ),
+    ...listOf(
+      thin.length > 0 &&
+        `Some copies were missing or older than the restore point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
+      !backedUp &&
+        'WARN: the restored registers have no backup, so a later rebuild could bring back the records that were left out. Run `vlog-dr backup` with keys that can write.',
+    ),
+    ...notJoined(missing),
+  ].join('\n');
+}
+
+export const planRestore = planner(draftRestore, restoreSteps);

@@ -1,0 +1,240 @@
+import { z } from 'zod';
+import {
+  type Frozen,
+  logIdSchema,
+  pointIdSchema,
+  positionSchema,
+  serverIdSchema,
+} from '../../../../core/codec/common.ts';
+import { canExtend } from '../../../../core/restate/endLog.ts';
+import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../../core/restate/evidence.ts';
+import type { FoundSet } from '../../../../core/restate/sets.ts';
+import { type ClusterNode, toServerId } from '../../../../core/restate/values.ts';
+import { listOf } from '../../../../core/text.ts';
+import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
+import type { NodeControl } from '../../../../engines/restate/cluster.ts';
+import { formatReplication } from '../../../../engines/restate/format/flexbuffers.ts';
+import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
+import { type Draft, restateHead } from '../../../../plans/plan.ts';
+import { unsignedAssumption } from '../../../../plans/text.ts';
+import { pointNameSchema, type RestatePoint } from '../../../../repository/restorePoint.ts';
+import { restateLogResultSchema } from '../../../rebuild-metastore/restate/schema.ts';
+
+/** `restore --to POINT` for a Restate cluster whose nodes have been given copies of their volumes. */
+export const restoreRegistersPlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('restore-registers'),
+  point: z.strictObject({
+    id: pointIdSchema,
+    name: pointNameSchema.exactOptional(),
+    at: z.number().int().min(0),
+    repository: z.string(),
+  }),
+  store: z.enum(STORE_KINDS),
+  hands: z.enum(['tool', 'operator']),
+  /**
+   * The time of planning, in seconds. Values that no source records start here, above those of any earlier recovery.
+   */
+  plannedAt: z.number().int().min(0),
+  nodes: z.array(
+    z.strictObject({
+      id: serverIdSchema,
+      name: z.string(),
+      address: z.string(),
+      /**
+       * `told`: the node is on another host, so we rely on the operator's word that the copy is there. `missing`: the
+       * cluster starts without this node. `not needed`: the node has no logs, and starts empty.
+       */
+      copy: z.enum(['found', 'told', 'missing', 'not needed']),
+      /** The node's current state: serving, waiting for a metadata store, or unreachable. */
+      state: z.enum(['serves', 'waits', 'silent']),
+    }),
+  ),
+  logs: z.array(
+    z.strictObject({
+      logId: logIdSchema,
+      /** The first position that the partition applies. */
+      from: positionSchema,
+      end: positionSchema,
+      /** The snapshot that the partition starts from. Without one, it replays its whole log. */
+      snapshot: z.strictObject({ id: z.string(), lsn: positionSchema, path: z.string() }).exactOptional(),
+    }),
+  ),
+  /** Whether Restate keeps partition snapshots. Those taken after the point are skipped. */
+  hasSnapshots: z.boolean(),
+});
+export type RestoreRegistersPlan = Frozen<z.infer<typeof restoreRegistersPlanSchema>>;
+
+/** The location of the saved copy of the written registers. */
+export const savedAsStepSchema = z.string();
+
+/** The state of one log and its partition after the restore. */
+export const restoredLogsStepSchema = z.array(
+  restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),
+);
+type RestoredLog = Frozen<z.infer<typeof restoredLogsStepSchema>>[number];
+
+/** The result of a restore. */
+export interface Restored {
+  readonly logs: readonly (HeldLog & Omit<RestoredLog, 'logId'>)[];
+  /** Nodes that did not join in time. */
+  readonly missing: readonly string[];
+  readonly keptAs: string;
+  readonly backedUp: boolean;
+}
+
+export type PlannedNode = RestoreRegistersPlan['nodes'][number];
+
+export interface RestoreState {
+  readonly point: RestatePoint;
+  readonly repository: string;
+  readonly isSigned: boolean;
+  readonly set: FoundSet;
+  readonly controlledBy: NodeControl['controlledBy'];
+  readonly nodes: readonly {
+    readonly node: ClusterNode;
+    /** The node's current address. A volume may be restored on another host. */
+    readonly address: string;
+    readonly hasPlace: boolean;
+    readonly copy: PlannedNode['copy'];
+    readonly state: PlannedNode['state'];
+    readonly marker?: OfflineMarker;
+  }[];
+  readonly store: { readonly kind: StoreKind; readonly isEmpty: boolean };
+  /** For each partition, the snapshot that was the newest at the point, if it still exists. */
+  readonly snapshots: ReadonlyMap<number, PartitionSnapshot>;
+  readonly hasSnapshots: boolean;
+}
+
+/** Plans the restart of the cluster at a restore point. Pure. */
+export function draftRestore(
+  observed: RestoreState,
+  { plannedAt, acceptLoss }: { readonly plannedAt: number; readonly acceptLoss: ReadonlySet<string> },
+): Draft<RestoreRegistersPlan> {
+  const { point, repository, controlledBy, store } = observed;
+  const problems = [
+    ...unplacedIn(observed),
+    ...strangersIn(observed),
+    ...tooFewIn(observed),
+    ...trimmedIn(observed),
+    ...takenIn(observed),
+  ];
+  const serving = observed.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
+  const needs = serving.length > 0 ? ['--accept-loss all'] : [];
+  const given = needs.filter(() => acceptLoss.has('all'));
+  return {
+    schemaVersion: 1,
+    kind: 'restore-registers',
+    cluster: { id: point.cluster.fingerprint, name: point.cluster.name },
+    point: { id: point.id, ...(point.name !== undefined && { name: point.name }), at: point.at, repository },
+    store: store.kind,
+    hands: controlledBy,
+    plannedAt,
+    needs,
+    given,
+    nodes: observed.nodes.map(({ node: { id, name }, address, copy, state }) => ({
+      id: toServerId(id),
+      name,
+      address,
+      copy,
+      state,
+    })),
+    logs: point.logs.map(({ logId, end }) => {
+      const snapshot = observed.snapshots.get(Number(logId));
+      if (snapshot === undefined) return { logId, end, from: 1n };
+      return { logId, end, from: snapshot.lsn + 1n, snapshot };
+    }),
+    hasSnapshots: observed.hasSnapshots,
+    decision: problems.length > 0 || needs.length > given.length ? 'refuse' : 'apply',
+    problems: listOf(
+      ...problems,
+      serving.length > 0 &&
+        `${serving.join(', ')} ${serving.length === 1 ? 'serves' : 'serve'} calls now. Everything that the cluster has accepted since the restore point would be lost.`,
+    ),
+    assumptions: listAssumptions(observed),
+  };
+}
+
+function unplacedIn({ nodes }: RestoreState): string[] {
+  const unplaced = nodes.filter(({ hasPlace }) => !hasPlace).map(({ node }) => node.name);
+  return listOf(
+    unplaced.length > 0 &&
+      `The configuration does not specify where ${unplaced.join(', ')} ${unplaced.length === 1 ? 'is' : 'are'}. Add each node to \`nodes\`, with its name, address and dataDir.`,
+  );
+}
+
+function strangersIn({ nodes, point }: RestoreState): string[] {
+  return nodes.flatMap(({ node, marker }) => {
+    if (marker === undefined) return [];
+    const { nodeId, fingerprint } = marker;
+    if (nodeId !== node.id && (nodeId !== undefined || node.roles.includes('log-server')))
+      return [
+        `The directory of ${node.name} ${nodeId === undefined ? 'has no logs' : `is a copy of N${nodeId}`}, but ${node.name} is N${node.id}. Restore the copy of the node's own volume.`,
+      ];
+    return fingerprint === undefined || fingerprint === BigInt(point.cluster.fingerprint)
+      ? []
+      : [`The directory of ${node.name} belongs to another cluster (fingerprint ${fingerprint}).`];
+  });
+}
+
+function tooFewIn({ nodes, set }: RestoreState): string[] {
+  const replication = set.chains?.defaultReplication ?? { node: 1 };
+  const all = nodes.map(({ node }) => node);
+  const there = nodes
+    .filter(({ copy, node }) => copy !== 'missing' && node.roles.includes('log-server'))
+    .map(({ node }) => node.id);
+  if (canExtend(replication, there, all)) return [];
+  const names = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
+  return [
+    `There is no copy of ${names.join(', ')}. The other nodes are too few for ${formatReplication(replication)}, so the cluster could not accept records. Restore the copies of more volumes.`,
+  ];
+}
+
+/** Reports logs with trimmed records that no remaining snapshot covers. Trimmed records survive only in snapshots. */
+export function trimmedIn({ set, snapshots }: RestoreState): string[] {
+  const trimmed = [...(set.chains?.logs ?? [])].flatMap(([logId, segments]) => {
+    const begins = segments[0]?.base ?? 1n;
+    return begins > (snapshots.get(logId)?.lsn ?? 0n) + 1n ? [`log ${logId} begins at ${begins}`] : [];
+  });
+  return listOf(
+    trimmed.length > 0 &&
+      `Logs were already trimmed when the restore point was created (${trimmed.join(', ')}), and Restate no longer retains the partition snapshots from that time. Choose a later point. To keep points restorable, set \`worker.snapshots.num-retained\` in Restate’s configuration to the number of snapshots that it takes during the lifetime of a point.`,
+  );
+}
+
+function takenIn({ store }: RestoreState): string[] {
+  if (store.kind === 'builtin' || store.isEmpty) return [];
+  return [
+    store.kind === 'etcd'
+      ? 'The etcd is not empty, or is unreachable. The nodes would start with its current contents. Start an empty etcd on every address that the nodes’ configuration lists, and plan again.'
+      : 'The object store is not empty, or is not reachable through any node. The nodes would start with its current contents. Move those objects to another prefix, and plan again.',
+  ];
+}
+
+function listAssumptions({ nodes, isSigned }: RestoreState): string[] {
+  const missing = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
+  return listOf(
+    'Every copy is a point-in-time image of its volume, such as a volume snapshot. Nothing is written until the copies are confirmed to hold every record up to the restore point.',
+    'No one starts a node or runs `restatectl provision` until the restore is finished. Restate’s Kubernetes operator provisions a re-created cluster unless `spec.cluster.autoProvision` is false.',
+    ...unsignedAssumption({ isSigned }),
+    missing.length > 0 &&
+      `${missing.join(', ')} never ${missing.length === 1 ? 'comes' : 'come'} back with an old volume, which would hold records that were given up.`,
+  );
+}
+
+/** The leader elections that the operator had frozen at the point. A restore unfreezes them until each partition has a leader. */
+export function findFrozenElections({ epochs }: FoundSet): { partitionId: number; reason: string }[] {
+  return epochs.flatMap(({ partitionId, freeze }) =>
+    freeze === undefined ? [] : [{ partitionId, reason: freeze }],
+  );
+}
+
+/** Whether the node has a copy of its volume from some moment after the point. */
+export function hasCopy({ copy }: Pick<PlannedNode, 'copy'>): boolean {
+  return copy === 'found' || copy === 'told';
+}
+
+/** Whether the node is part of the restored cluster, either with a volume copy or as a node without logs. */
+export function isPart({ copy }: Pick<PlannedNode, 'copy'>): boolean {
+  return copy !== 'missing';
+}

@@ -1,0 +1,118 @@
+import { z } from 'zod';
+import type { Frozen } from '../core/codec/common.ts';
+import { DrError } from '../core/errors.ts';
+import { decodeSavedPlan, type SavedPlan } from '../plans/file.ts';
+import type { PlanApp, PlanKind } from '../plans/flow.ts';
+import { plannedResult } from '../plans/plan.ts';
+import { type LogVerb, severalLogsKind } from '../plans/severalLogs/flow.ts';
+import { type LogPlan, severalLogsResultSchema, severalLogsShape } from '../plans/severalLogs/plan.ts';
+import { admitPlanSchema } from './admit/plan.ts';
+import { emptyNodesPlanSchema } from './empty-nodes/plan.ts';
+import { fencePlanSchema } from './fence/plan.ts';
+import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
+import { dismissPlanSchema } from './log/results.ts';
+import { planSchema } from './rebuild-metastore/native/schema.ts';
+import { registersPlanSchema } from './rebuild-metastore/restate/schema.ts';
+import { reconfigurePlanSchema } from './reconfigure/plan.ts';
+import { repairPlanSchema } from './repair/native/schema.ts';
+import { restateRepairPlanSchema } from './repair/restate/plan.ts';
+import { restorePlanSchema } from './restore/native/log/plan.ts';
+import { restorePointPlanSchema } from './restore/native/point/plan.ts';
+import { restoreClusterPlanSchema } from './restore/restate/repository/plan.ts';
+import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
+import { retirePlanSchema } from './retire/plan.ts';
+import { sealPlanSchema } from './seal/native/plan.ts';
+import { endLogPlanSchema } from './seal/restate/plan.ts';
+
+export const severalLogsPlanSchema = z.strictObject({
+  ...severalLogsShape,
+  logs: z.array(z.discriminatedUnion('kind', [reconfigurePlanSchema, sealPlanSchema])),
+});
+
+export const severalLogsResultDocumentSchema = plannedResult(severalLogsPlanSchema.shape, {
+  results: z.array(severalLogsResultSchema),
+});
+
+export const anyPlanSchema = z.discriminatedUnion('kind', [
+  planSchema,
+  sealPlanSchema,
+  reconfigurePlanSchema,
+  severalLogsPlanSchema,
+  fencePlanSchema,
+  admitPlanSchema,
+  retirePlanSchema,
+  repairPlanSchema,
+  restorePlanSchema,
+  restorePointPlanSchema,
+  dismissPlanSchema,
+  forceNewClusterPlanSchema,
+  registersPlanSchema,
+  endLogPlanSchema,
+  restoreRegistersPlanSchema,
+  restoreClusterPlanSchema,
+  restateRepairPlanSchema,
+  emptyNodesPlanSchema,
+]);
+
+type Kinds = {
+  readonly [K in Exclude<AnyPlan['kind'], 'several-logs'>]: () => Promise<
+    PlanKind<Extract<AnyPlan, { kind: K }>>
+  >;
+};
+
+export type AnyPlan = Frozen<z.infer<typeof anyPlanSchema>>;
+
+/** Reads a saved plan of any kind. */
+export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
+  return decodeSavedPlan(anyPlanSchema, name, text);
+}
+
+/** Every kind of plan, loaded on demand. `apply FILE` and `runs resume` do not know the kind in advance. */
+const KINDS: Kinds = {
+  'rebuild-metastore': async () => (await import('./rebuild-metastore/native/apply.ts')).rebuildKind,
+  seal: async () => (await import('./seal/native/apply.ts')).sealKind,
+  reconfigure: async () => (await import('./reconfigure/apply.ts')).reconfigureKind,
+  fence: async () => (await import('./fence/apply.ts')).fenceKind,
+  admit: async () => (await import('./admit/apply.ts')).admitKind,
+  retire: async () => (await import('./retire/apply.ts')).retireKind,
+  'force-new-cluster': async () => (await import('./force-new-cluster/apply.ts')).forceNewClusterKind,
+  'rebuild-registers': async () => (await import('./rebuild-metastore/restate/command.ts')).registersKind,
+  'end-log': async () => (await import('./seal/restate/apply.ts')).endLogKind,
+  'restore-point': async () => (await import('./restore/native/point/apply.ts')).restorePointKind,
+  'restore-registers': async () => (await import('./restore/restate/volumes/apply.ts')).restoreRegistersKind,
+  'restore-cluster': async () => (await import('./restore/restate/repository/apply.ts')).restoreClusterKind,
+  restore: async () => (await import('./restore/native/log/apply.ts')).restoreKind,
+  dismiss: async () => (await import('./log/dismissal.ts')).dismissKind,
+  repair: async () => (await import('./repair/native/apply.ts')).repairKind,
+  'restate-repair': async () => (await import('./repair/restate/apply.ts')).restateRepairKind,
+  'empty-nodes': async () => (await import('./empty-nodes/apply.ts')).emptyNodesKind,
+};
+
+/** Loads the kind of a plan. The cast is needed because a lookup by value loses the per-kind types of `KINDS`. */
+export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P>> {
+  const kind = await KINDS[plan.kind === 'several-logs' ? plan.command : plan.kind]();
+  return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<P>;
+}
+
+/** Finds the newest run of a plan, ignoring runs that were refused or are unreadable. */
+export async function findRun(
+  app: PlanApp,
+  planId: string,
+): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined> {
+  const store = app.runs(await app.anyConfig());
+  for (const { runId, state } of (await store.list()).reverse()) {
+    if (state === 'unreadable' || state === 'refused') continue;
+    const { planJson } = await store.show(runId);
+    if (planIdOf(runId, planJson) === planId) return { runId, isDone: state === 'done' };
+  }
+  return undefined;
+}
+
+function planIdOf(runId: string, planJson: string): string | undefined {
+  try {
+    return decodePlanFile(runId, planJson).plan.planId;
+  } catch (error) {
+    if (error instanceof DrError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,1 @@
+export { endLog } from './command.ts';
