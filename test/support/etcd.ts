@@ -145,22 +145,29 @@ export class Etcd {
   /** Replaces a member with an empty learner, as the first half of a replacement does. Returns its id. */
   async replaceByLearner(name: string): Promise<string> {
     const voter = this.#members.find((one) => one.name !== name)?.endpoint;
-    const change = async <T>(path: string, body: object): Promise<T> => {
-      // etcd refuses a change of its members until all of them have been connected for five seconds.
-      for (;;) {
-        const reply = await this.call<T & { header?: object }>(`/v3/cluster/member/${path}`, body, voter);
-        if (reply.header !== undefined) return reply;
-        await sleep(200);
+    // etcd refuses a change of its members until all of them have been connected for five seconds, and never answers
+    // one that it forwarded to a leader that has gone. So each change is repeated until the member list shows it.
+    const call = <T>(path: string, body: object) =>
+      this.call<T>(`/v3/cluster/member/${path}`, body, voter, 5_000).catch(() => undefined);
+    const findMember = async () => {
+      for (; ; await sleep(200)) {
+        const reply = await call<{ members?: { ID: string; peerURLs: string[] }[] }>('list', {});
+        if (reply?.members) return reply.members.find(({ peerURLs }) => peerURLs.includes(this.peerOf(name)));
       }
     };
-    const { members } = await change<{ members: { ID: string; name: string }[] }>('list', {});
-    await change('remove', { ID: members.find((one) => one.name === name)?.ID });
+    for (let old = await findMember(); old !== undefined; old = await findMember()) {
+      await call('remove', { ID: old.ID });
+      await sleep(200);
+    }
     await this.kill(name);
     await rm(this.dataDirOf(name), { recursive: true, force: true });
-    const learner = { peerURLs: [this.peerOf(name)], isLearner: true };
-    const { member } = await change<{ member: { ID: string } }>('add', learner);
+    let learner = await findMember();
+    for (; learner === undefined; learner = await findMember()) {
+      await call('add', { peerURLs: [this.peerOf(name)], isLearner: true });
+      await sleep(200);
+    }
     await this.begin(name, { flags: ['--initial-cluster-state', 'existing'] });
-    return member.ID;
+    return learner.ID;
   }
 
   /** Kills the members with SIGKILL. */
@@ -182,12 +189,18 @@ export class Etcd {
   }
 
   /** Calls the etcd gateway directly, as another user of this etcd would. */
-  async call<T = unknown>(path: string, body: object, endpoint = this.endpoints[0] ?? ''): Promise<T> {
+  async call<T = unknown>(
+    path: string,
+    body: object,
+    endpoint = this.endpoints[0] ?? '',
+    headersTimeout = 300_000,
+  ): Promise<T> {
     const answer = await this.#agent.request({
       origin: endpoint,
       path,
       method: 'POST',
       body: JSON.stringify(body),
+      headersTimeout,
     });
     return (await answer.body.json()) as T;
   }
