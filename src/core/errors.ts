@@ -91,6 +91,13 @@ export function isPortError(error: unknown, ...failures: PortFailure[]): error i
   return error instanceof PortError && (failures.length === 0 || failures.includes(error.failure));
 }
 
+/** An error that the program expects and can report. Any other error is a bug. */
+export type Failure = DrError | PortError;
+
+export function isFailure(error: unknown): error is Failure {
+  return error instanceof DrError || error instanceof PortError;
+}
+
 /** Runs `call`, and returns a `PortError` of the given kinds (by default, of any kind) instead of throwing it. */
 export async function attempt<T>(call: () => Promise<T>, ...failures: PortFailure[]): Promise<T | PortError> {
   try {

@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { DrError, isPortError, messageOf } from '../core/errors.ts';
+import { DrError, isFailure, messageOf } from '../core/errors.ts';
 import type { Room } from '../core/logletState.ts';
 import * as durable from './durableFile.ts';
 
@@ -38,7 +38,7 @@ export async function orDiskError<T>(path: string, write: () => Promise<T>): Pro
     return await write();
   } catch (cause) {
     // The source of the content may also fail, and that is not a disk error.
-    throw cause instanceof DrError || isPortError(cause) ? cause : diskError(path, cause);
+    throw isFailure(cause) ? cause : diskError(path, cause);
   }
 }
 

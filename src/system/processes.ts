@@ -8,6 +8,7 @@ import { z } from 'zod';
 import { succeeds } from './durableFile.ts';
 import { errorCode, replaceFile } from './files.ts';
 import type { Clock } from './ports.ts';
+import { pollUntil } from './retry.ts';
 
 /**
  * Identifies exactly one process. A pid alone is not enough: it is eventually reused, and the new process must not be
@@ -148,7 +149,10 @@ const POLL_MS = 20;
 
 /** Resolves when the process is gone. It is killed if it has not exited within `graceMs` of a SIGTERM. */
 export async function endProcess(identity: ProcessIdentity, clock: Clock, graceMs = 0): Promise<void> {
-  const deadline = clock.now() + graceMs;
-  if (graceMs > 0) await signalProcess(identity, 'SIGTERM');
-  while (await signalProcess(identity, clock.now() < deadline ? 0 : 'SIGKILL')) await clock.sleep(POLL_MS);
+  const isGone = (signal: NodeJS.Signals | 0) => async () => !(await signalProcess(identity, signal));
+  if (graceMs > 0) {
+    await signalProcess(identity, 'SIGTERM');
+    if (await pollUntil(clock, { forMs: graceMs, everyMs: POLL_MS }, isGone(0))) return;
+  }
+  await pollUntil(clock, { everyMs: POLL_MS }, isGone('SIGKILL'));
 }

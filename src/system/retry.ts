@@ -1,45 +1,79 @@
 import { isPortError } from '../core/errors.ts';
-import type { Clock } from './ports.ts';
+import type { Clock, Random } from './ports.ts';
 
-/** How long to keep trying, and how long to sleep between attempts. Aborting `signal` rejects the sleep. */
+/** When to stop trying, and how long to sleep between attempts. Without a limit, the attempts never stop. */
 export interface Schedule {
-  readonly forMs: number;
-  readonly everyMs: number;
+  /** The last attempt is the first one that ends after this time. */
+  readonly forMs?: number;
+  readonly attempts?: number;
+  /** A function receives the number of earlier sleeps. */
+  readonly everyMs: number | ((sleeps: number) => number);
+  /** Aborting it rejects the sleep. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Repeats `act` while it fails with a retryable error. When the time is up, throws the last error. */
-export async function retry<T>(
-  clock: Clock,
-  { forMs, everyMs, signal }: Schedule,
-  act: () => Promise<T>,
-  isRetryable: (error: unknown) => boolean | Promise<boolean> = (error) => isPortError(error),
-): Promise<T> {
-  const deadline = clock.now() + forMs;
-  for (;;) {
-    try {
-      return await act();
-    } catch (error) {
-      if (clock.now() > deadline || !(await isRetryable(error))) throw error;
-      await clock.sleep(everyMs, signal);
-    }
-  }
-}
-
 /**
- * Repeats `read` until its result satisfies `isDone` (by default, until it is truthy) or the time is up.
+ * Repeats `read` until its result satisfies `isDone` (by default, until it is truthy) or the schedule ends.
  * Returns the last result in both cases, so the caller decides what a timeout means.
  */
 export async function pollUntil<T>(
   clock: Clock,
-  { forMs, everyMs, signal }: Schedule,
-  read: () => T | Promise<T>,
-  isDone: (result: T) => boolean = Boolean,
+  { forMs = Infinity, attempts = Infinity, everyMs, signal }: Schedule,
+  read: (earlierAttempts: number) => T | Promise<T>,
+  isDone: (result: T) => boolean | Promise<boolean> = Boolean,
 ): Promise<T> {
   const deadline = clock.now() + forMs;
-  for (;;) {
-    const result = await read();
-    if (isDone(result) || clock.now() > deadline) return result;
-    await clock.sleep(everyMs, signal);
+  for (let earlier = 0; ; earlier += 1) {
+    const result = await read(earlier);
+    if (earlier + 1 >= attempts || clock.now() > deadline || (await isDone(result))) return result;
+    await clock.sleep(typeof everyMs === 'number' ? everyMs : everyMs(earlier), signal);
+  }
+}
+
+/** Repeats `act` while it fails with a retryable error. When the schedule ends, throws the last error. */
+export async function retry<T>(
+  clock: Clock,
+  schedule: Schedule,
+  act: (earlierAttempts: number) => Promise<T>,
+  isRetryable: (error: unknown) => boolean | Promise<boolean> = (error) => isPortError(error),
+): Promise<T> {
+  const settle = async (earlier: number): Promise<{ value: T } | { error: unknown }> => {
+    try {
+      return { value: await act(earlier) };
+    } catch (error) {
+      return { error };
+    }
+  };
+  const last = await pollUntil(
+    clock,
+    schedule,
+    settle,
+    async (outcome) => 'value' in outcome || !(await isRetryable(outcome.error)),
+  );
+  if ('error' in last) throw last.error;
+  return last.value;
+}
+
+export interface BackOff {
+  readonly firstMs: number;
+  readonly mostMs?: number;
+}
+
+/** Exponential backoff: `firstMs` at first, and twice as long after each earlier sleep, up to `mostMs`. */
+export function backOffMs({ firstMs, mostMs = Infinity }: BackOff, sleeps: number): number {
+  return Math.min(firstMs * 2 ** sleeps, mostMs);
+}
+
+/** Returns a random delay between half of `ms` and all of it, so that clients do not retry in lockstep. */
+export function jitter(random: Pick<Random, 'below'>, ms: number): number {
+  return Math.ceil(ms / 2) + random.below(Math.max(1, Math.floor(ms / 2)));
+}
+
+/** Sleeps, but returns instead of rejecting when the signal is aborted. */
+export async function rest(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+  try {
+    await clock.sleep(ms, signal);
+  } catch (error) {
+    if (!signal.aborted) throw error;
   }
 }

@@ -1,4 +1,4 @@
-import { causeOf, DrError, isPortError } from '../../core/errors.ts';
+import { causeOf, isFailure } from '../../core/errors.ts';
 import { LOCK_LEAD_MS } from '../../repository/repository.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { AnyConnection } from '../connection.ts';
@@ -25,7 +25,7 @@ export async function keepLocked(
       await rest(clock, Math.max(RETRY_MS, RENEW_EVERY_MS - Math.abs(clock.now() - startedAt)), signal);
     } catch (error) {
       if (signal.aborted) return;
-      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      if (!isFailure(error)) throw error;
       alarms.raise('lockFailing', null, `Cannot extend the locks of the newest backup: ${causeOf(error)}`);
       await rest(clock, RETRY_MS, signal);
     }

@@ -1,4 +1,4 @@
-import { causeOf, DrError, ignorePortError, isPortError } from '../../core/errors.ts';
+import { causeOf, ignorePortError, isFailure } from '../../core/errors.ts';
 import type { PointRef, RestorePoints } from '../../repository/restorePoints.ts';
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
@@ -88,7 +88,7 @@ export class PointKeeper {
       return true;
     } catch (error) {
       if (signal.aborted) return false;
-      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      if (!isFailure(error)) throw error;
       const message = `No restore point was created: ${error.message} Retrying.`;
       this.#deps.alarms.raise('restorePointFailing', null, message);
       return false;
@@ -114,7 +114,7 @@ export class PointKeeper {
       if (old.length > 0) await this.#deps.pruneData?.(cluster);
       this.#saidThatTheyStay = false;
     } catch (error) {
-      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      if (!isFailure(error)) throw error;
       if (!this.#saidThatTheyStay)
         reporter.warn(`Cannot delete old restore points: ${causeOf(error)} New ones are still created.`);
       this.#saidThatTheyStay = true;

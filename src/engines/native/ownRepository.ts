@@ -1,6 +1,6 @@
 import type { SnapshotPolicy } from '../../core/chain.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { isFailure } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import { wrongRepository } from '../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
@@ -32,7 +32,7 @@ export async function readRequirements(
   cluster: Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>,
 ): Promise<Requirement[]> {
   const registers = await readRegisters(cluster.metaStore).catch((error: unknown) => {
-    if (isPortError(error) || error instanceof DrError) return [];
+    if (isFailure(error)) return [];
     throw error;
   });
   if (registers.length > 0) return registers.flatMap(toRequirement);

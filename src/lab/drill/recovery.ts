@@ -9,6 +9,7 @@ import type { AnswersFile } from '../../guide/progress.ts';
 import { beginPlaybook } from '../../guide/session.ts';
 import type { JournalRecord } from '../../plans/runs/journal.ts';
 import { silentReporter } from '../../system/ports.ts';
+import { pollUntil } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
 import type { Assessment } from '../../verbs/assess/result.ts';
 import { type AnyPlan, decodePlanFile } from '../../verbs/savedPlans.ts';
@@ -42,18 +43,20 @@ const DETECT_MS = 120_000;
 
 /** Repeats the assessment until it shows the disaster, that is, until the playbook's conditions are met. */
 export async function detect({ app }: DrillStage, { runner, playbook }: Operator): Promise<Assessment> {
-  const deadline = app.clock.now() + DETECT_MS;
-  for (;;) {
-    const assessment = await runner.observe();
-    const info = { assessment, answers: new Map<string, string>(), files: new Map() };
-    const unfit = unmet(playbook.appliesWhen, info);
-    if (unfit.length === 0) return assessment;
-    if (app.clock.now() > deadline)
-      throw new Error(
-        `\`assess\` does not report the situation that playbook ${playbook.id} handles: ${unfit.join(' ')}`,
-      );
-    await runner.anew(() => app.clock.sleep(POLL_MS, app.signal));
-  }
+  const listUnmet = (assessment: Assessment): string[] =>
+    unmet(playbook.appliesWhen, { assessment, answers: new Map(), files: new Map() });
+  const observe = async (earlier: number): Promise<Assessment> => {
+    // The runner would return its cached assessment.
+    if (earlier > 0) await runner.anew(async () => {});
+    return await runner.observe();
+  };
+  const schedule = { forMs: DETECT_MS, everyMs: POLL_MS, signal: app.signal };
+  const assessment = await pollUntil(app.clock, schedule, observe, (seen) => listUnmet(seen).length === 0);
+  const unfit = listUnmet(assessment);
+  if (unfit.length === 0) return assessment;
+  throw new Error(
+    `\`assess\` does not report the situation that playbook ${playbook.id} handles: ${unfit.join(' ')}`,
+  );
 }
 
 export interface Recovered {

@@ -1,8 +1,8 @@
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isFailure } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
-import { pollUntil } from '../../system/retry.ts';
+import { pollUntil, retry } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
 import { applicationResultSchema } from '../../verbs/rebuild-metastore/restate/schema.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
@@ -136,19 +136,9 @@ async function reconfigureAll(scene: RestateScene, operator: Operator): Promise<
   return (await readChains(scene.cluster)).version;
 }
 
-const TRIES = 120;
-const PAUSE_MS = 500;
-
 /** Retries `act`. Nodes take a while to learn of a new configuration, and they also change it themselves. */
-export async function again<T>({ app }: DrillStage, act: () => Promise<T>): Promise<T> {
-  for (let left = TRIES - 1; ; left -= 1) {
-    try {
-      return await act();
-    } catch (error) {
-      if (left === 0 || !(isPortError(error) || error instanceof DrError)) throw error;
-      await app.clock.sleep(PAUSE_MS, app.signal);
-    }
-  }
+export function again<T>({ app }: DrillStage, act: () => Promise<T>): Promise<T> {
+  return retry(app.clock, { attempts: 120, everyMs: 500, signal: app.signal }, act, isFailure);
 }
 
 const NODES = 3;

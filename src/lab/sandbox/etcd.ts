@@ -1,11 +1,12 @@
 import { request } from 'undici';
 import { z } from 'zod';
-import { DrError } from '../../core/errors.ts';
+import { DrError, messageOf } from '../../core/errors.ts';
 import { cleanEnvironment } from '../../engines/metastore/etcd/isolated.ts';
 import { initialCluster, memberFlags } from '../../engines/metastore/etcd/options.ts';
 import { exists } from '../../system/durableFile.ts';
 import type { Clock } from '../../system/ports.ts';
 import { programInPath } from '../../system/processes.ts';
+import { retry } from '../../system/retry.ts';
 import { metaStoreDataOf, type Sandbox, urlOf } from './layout.ts';
 import { answers, readState, startProcess } from './processes.ts';
 import type { SandboxState } from './results.ts';
@@ -109,20 +110,19 @@ async function joinAnew(
 
 /** Removes the old member and then adds the new one. Each step is retried until the member list shows its effect. */
 async function replace(member: EtcdMember, living: readonly EtcdMember[], clock: Clock): Promise<Listed> {
-  const deadline = clock.now() + PATIENCE_MS;
-  for (let tries = 0; ; tries += 1) {
+  const change = async (tries: number): Promise<Listed> => {
     const asked = living[tries % living.length] ?? member;
-    try {
+    for (;;) {
       const listed = await call(asked, 'list', {});
       if (isAwaited(listed, member)) return listed;
       const old = entryOf(listed, member);
       if (old === undefined) await call(asked, 'add', { peerURLs: [urlOf(member.peerPort)] });
       else await call(asked, 'remove', { ID: old.ID });
-    } catch (error) {
-      if (clock.now() > deadline) throw notTaken(member, error instanceof Error ? error.message : '', error);
-      await clock.sleep(POLL_MS);
     }
-  }
+  };
+  return await retry(clock, { forMs: PATIENCE_MS, everyMs: POLL_MS }, change, () => true).catch((error) => {
+    throw notTaken(member, messageOf(error), error);
+  });
 }
 
 function entryOf({ members }: Listed, { peerPort }: EtcdMember) {

@@ -1,6 +1,6 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { sha256 } from '../../core/canonical.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isFailure } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { AppendResult } from '../../log/client/appendQueue.ts';
@@ -131,7 +131,7 @@ class Load {
       this.#counts.reconfigurations += 1;
     } catch (error) {
       // The load continues in the current loglet, because appends do not need the MetaStore.
-      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      if (!isFailure(error)) throw error;
       reporter.warn(`not reconfigured: ${error.message}`);
     }
   }

@@ -5,6 +5,7 @@ import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { EnsureOptions } from '../../repository/native/snapshots/write.ts';
 import type { Repository } from '../../repository/repository.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
+import { backOffMs, jitter } from '../../system/retry.ts';
 import type { LogServer } from '../logServer.ts';
 import type { MetaStore } from '../metaStore.ts';
 import type { ChainView } from './chainView.ts';
@@ -80,17 +81,14 @@ export interface LogSnapshots {
   knows(logId: LogId): Promise<boolean>;
 }
 
-const DOUBLINGS = 4;
+const LONGEST_PAUSE_FACTOR = 16;
 
-/**
- * Sleeps with exponential backoff. The delay is random, between half of the full value and all of it, so that clients
- * do not retry in lockstep.
- */
+/** Sleeps before a retry, with exponential backoff and jitter. */
 export async function pause(
   { clock, random, patience }: Pick<LogContext, 'clock' | 'random' | 'patience'>,
   tries: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  const whole = patience.retryMs * 2 ** Math.min(tries, DOUBLINGS);
-  await clock.sleep(Math.ceil(whole / 2) + random.below(Math.max(1, Math.floor(whole / 2))), signal);
+  const backOff = { firstMs: patience.retryMs, mostMs: LONGEST_PAUSE_FACTOR * patience.retryMs };
+  await clock.sleep(jitter(random, backOffMs(backOff, tries)), signal);
 }

@@ -2,6 +2,7 @@ import type { Entry } from '../../core/chain.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { Clock } from '../../system/ports.ts';
+import { backOffMs, rest } from '../../system/retry.ts';
 import type { Answer, LogServer, Refusal } from '../logServer.ts';
 
 /** The sequencer, as a feed sees it. */
@@ -23,8 +24,7 @@ export interface FeedSource {
   fatal(refusal: Refusal, server: ServerId): void;
 }
 
-const FIRST_PAUSE_MS = 20;
-const LONGEST_PAUSE_MS = 1_000;
+const BACK_OFF = { firstMs: 20, mostMs: 1_000 };
 /** How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty batch. */
 const IDLE_FLUSH_MS = 3;
 
@@ -40,7 +40,7 @@ export class StoreFeed {
   readonly #signal: AbortSignal;
   #cursor: Position;
   #told: Position;
-  #pauseMs = 0;
+  #pauses = 0;
   #wake: () => void = () => {};
 
   constructor(options: {
@@ -122,7 +122,7 @@ export class StoreFeed {
     knownCommitted: Position,
   ): Promise<void> {
     if (!answer.ok) return this.#refused(answer.refusal);
-    this.#pauseMs = 0;
+    this.#pauses = 0;
     this.#told = knownCommitted;
     // Advance by the entries sent, not to the tail that the store reports, because only this sequencer's own entries
     // count.
@@ -141,7 +141,8 @@ export class StoreFeed {
   }
 
   async #pause(): Promise<void> {
-    this.#pauseMs = Math.min(Math.max(this.#pauseMs * 2, FIRST_PAUSE_MS), LONGEST_PAUSE_MS);
-    await this.#clock.sleep(this.#pauseMs, this.#signal).catch(() => undefined);
+    const pauseMs = backOffMs(BACK_OFF, this.#pauses);
+    this.#pauses += 1;
+    await rest(this.#clock, pauseMs, this.#signal);
   }
 }

@@ -3,6 +3,7 @@ import { isPortError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { NO_PAYLOAD, nextOwn, type Stripe } from '../../core/stripes.ts';
+import { backOffMs, rest } from '../../system/retry.ts';
 import { appendParts } from '../loglets/striped.ts';
 import type { Answer, AppendOutcome, Refusal, StripePart } from '../logServer.ts';
 import { Sequencer, type SequencerOptions } from './sequencer.ts';
@@ -15,7 +16,7 @@ interface EarlyPart {
 }
 
 /** The shortest and longest delay between two rounds of asking the other stripes for their tails. */
-const POLL_MS = { least: 40, most: 500 };
+const POLL = { firstMs: 40, mostMs: 500 };
 
 /**
  * The sequencer of one stripe (protocol §12). A client reserves positions from the sequencer of stripe 0, and then sends
@@ -141,7 +142,7 @@ export class StripeSequencer extends Sequencer {
   /** Learns how far all stripes are durable, so that this stripe's stores can serve readers. Appends do not wait for it. */
   async #pollOthers(): Promise<void> {
     this.#isPolling = true;
-    let delayMs = POLL_MS.least;
+    let idlePolls = 0;
     while (!this.signal.aborted && this.committed() < this.acknowledged()) {
       const before = this.committed();
       try {
@@ -152,8 +153,8 @@ export class StripeSequencer extends Sequencer {
       } catch (error) {
         if (!isPortError(error)) throw error;
       }
-      delayMs = this.committed() > before ? POLL_MS.least : Math.min(2 * delayMs, POLL_MS.most);
-      await this.#options.clock.sleep(delayMs, this.signal).catch(() => undefined);
+      idlePolls = this.committed() > before ? 0 : idlePolls + 1;
+      await rest(this.#options.clock, backOffMs(POLL, idlePolls), this.signal);
     }
     this.#isPolling = false;
   }

@@ -6,6 +6,7 @@ import { toJson } from '../../core/codec/common.ts';
 import { DrError, type PortFailure } from '../../core/errors.ts';
 import { isLoopback } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
+import { rest } from '../../system/retry.ts';
 import { type Access, Audit, type Role } from './access.ts';
 
 /** All values are in PEM format. */
@@ -81,7 +82,7 @@ export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
     async close() {
       const closed = new AbortController();
       const closing = server.close().then(() => closed.abort());
-      await serving.clock.sleep(STOP_TIMEOUT_MS, closed.signal).catch(() => undefined);
+      await rest(serving.clock, STOP_TIMEOUT_MS, closed.signal);
       server.server.closeAllConnections();
       await closing;
     },

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
-import { pollUntil, retry } from '../../../src/system/retry.ts';
+import { backOffMs, jitter, pollUntil, rest, retry } from '../../../src/system/retry.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
 
 const SCHEDULE = { forMs: 250, everyMs: 100 };
@@ -36,4 +36,27 @@ test.each([
 test('pollUntil stops when its signal is aborted', async () => {
   const schedule = { ...SCHEDULE, signal: AbortSignal.abort('interrupted') };
   await expect(pollUntil(new VirtualClock(), schedule, () => false)).rejects.toBe('interrupted');
+});
+
+test('retry stops after the given number of attempts, and sleeps as long as the schedule says', async () => {
+  const clock = new VirtualClock();
+  const sleep = vi.spyOn(clock, 'sleep');
+  const act = vi.fn().mockRejectedValue(unavailable);
+  const everyMs = (sleeps: number) => backOffMs({ firstMs: 100, mostMs: 300 }, sleeps);
+  await expect(retry(clock, { attempts: 5, everyMs }, act)).rejects.toBe(unavailable);
+  expect(act.mock.calls).toEqual([[0], [1], [2], [3], [4]]);
+  expect(sleep.mock.calls.map(([ms]) => ms)).toEqual([100, 200, 300, 300]);
+});
+
+test('the backoff stays at its limit after any number of sleeps', () => {
+  expect(backOffMs({ firstMs: 200, mostMs: 1_000 }, 5_000)).toBe(1_000);
+});
+
+test.each([1, 2, 25, 1_000])('jitter stays between half of %i ms and all of it', (ms) => {
+  expect(jitter({ below: () => 0 }, ms)).toBeGreaterThanOrEqual(ms / 2);
+  expect(jitter({ below: (bound) => bound - 1 }, ms)).toBeLessThanOrEqual(ms);
+});
+
+test('rest returns when its signal is aborted', async () => {
+  await expect(rest(new VirtualClock(), 100, AbortSignal.abort())).resolves.toBeUndefined();
 });

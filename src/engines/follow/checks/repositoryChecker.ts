@@ -1,4 +1,4 @@
-import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
+import { causeOf, isFailure } from '../../../core/errors.ts';
 import type { CheckedCluster } from '../../../repository/checks/documents.ts';
 import {
   describeProblem,
@@ -92,7 +92,7 @@ export class RepositoryChecker {
         alarms.clear(null, 'verifyFailing');
       } catch (error) {
         if (signal.aborted) return;
-        if (!(error instanceof DrError) && !isPortError(error)) throw error;
+        if (!isFailure(error)) throw error;
         failures += 1;
         const message = `The backups cannot be checked, so it is unknown whether they can be restored: ${causeOf(error)} Retrying.`;
         if (failures >= FAILURES_TO_ALARM) alarms.raise('verifyFailing', null, message);
@@ -176,7 +176,7 @@ export class RepositoryChecker {
     try {
       await found.repair(signal);
     } catch (error) {
-      if (signal.aborted || (!(error instanceof DrError) && !isPortError(error))) throw error;
+      if (signal.aborted || !isFailure(error)) throw error;
       this.#deps.reporter.warn(`Cannot replace the lost objects of the backup: ${causeOf(error)} Retrying.`);
     }
     return true;

@@ -15,6 +15,7 @@ import {
   processIdentitySchema,
   processState,
 } from '../../../system/processes.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import { type EtcdCalls, throwIfDenied } from './cluster.ts';
 import type { EtcdAdminOptions } from './options.ts';
 
@@ -92,24 +93,22 @@ async function untilServing(
     name,
   }: { clientUrl: string; child: ChildProcess; words: () => string; name: string },
 ): Promise<void> {
-  const deadline = clock.now() + START_MS;
-  for (;;) {
-    if (child.exitCode !== null || child.signalCode !== null || clock.now() > deadline)
-      throw new PortError('unavailable', {
-        subject: 'etcd on a copy',
-        message: `failed to start. ${describeExit(words())}`.trim(),
-        isTransient: false,
-      });
-    const serves = await calls.countAll({ clientUrl }).then(
+  const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null;
+  const isServing = (): Promise<boolean> =>
+    calls.countAll({ clientUrl }).then(
       () => true,
       (error: unknown) => {
         throwIfDenied(error, `a copy of ${name}`);
         return false;
       },
     );
-    if (serves) return;
-    await clock.sleep(POLL_MS);
-  }
+  const schedule = { forMs: START_MS, everyMs: POLL_MS };
+  if (await pollUntil(clock, schedule, isServing, (serves) => serves || hasExited())) return;
+  throw new PortError('unavailable', {
+    subject: 'etcd on a copy',
+    message: `failed to start. ${describeExit(words())}`.trim(),
+    isTransient: false,
+  });
 }
 
 /** The last line of a panic is only a stack frame. etcd panics if a learner is forced to form a cluster by itself. */

@@ -1,4 +1,4 @@
-import { causeOf, DrError, isPortError } from '../../../core/errors.ts';
+import { causeOf, DrError, isFailure } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
 import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
 import { findUsableBase } from '../../../repository/restate/records/check.ts';
@@ -83,7 +83,7 @@ export class BaseKeeper {
         await rest(clock, CHECK_MS, signal);
       } catch (error) {
         if (signal.aborted) return;
-        if (!(error instanceof DrError) && !isPortError(error)) throw error;
+        if (!isFailure(error)) throw error;
         const hint = error instanceof DrError && error.hint !== undefined ? ` ${error.hint}` : '';
         alarms.raise('baseFailing', null, `Cannot take a base: ${causeOf(error)}${hint}`);
         await rest(clock, retryMs, signal);
@@ -174,7 +174,7 @@ export class Pruner {
       this.#warn(plan.skipped[0]);
       return deleted.flat().length;
     } catch (error) {
-      if (!(error instanceof DrError) && !isPortError(error)) throw error;
+      if (!isFailure(error)) throw error;
       this.#warn(causeOf(error));
       return 0;
     }

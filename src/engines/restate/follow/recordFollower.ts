@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { isFailure, isPortError } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
 import { durationText } from '../../../core/text.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -119,7 +119,7 @@ export class RecordFollower {
       this.#account(round);
       return round;
     } catch (error) {
-      if (!isPortError(error) && !(error instanceof DrError)) throw error;
+      if (!isFailure(error)) throw error;
       this.#status = { ...this.#status, failures: this.#status.failures + 1 };
       this.#failingSince ??= clock.now();
       const isLasting =

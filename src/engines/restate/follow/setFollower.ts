@@ -1,4 +1,4 @@
-import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { DrError, ignorePortError, isFailure } from '../../../core/errors.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import type { Clock } from '../../../system/ports.ts';
@@ -146,7 +146,7 @@ export class SetFollower implements BackupFollower {
     try {
       return await work();
     } catch (error) {
-      if (!isPortError(error) && !(error instanceof DrError)) throw error;
+      if (!isFailure(error)) throw error;
       this.#failures += 1;
       const isOther = error instanceof DrError && error.code === 'E_WRONG_CLUSTER';
       this.alarms.raise(isOther ? 'wrongCluster' : kind, null, error.message);

@@ -42,32 +42,31 @@ export async function findTail(
   { logId }: { readonly logId: LogId },
   patienceMs = TAIL_MS,
 ): Promise<LogTail> {
-  const deadline = clock.now() + patienceMs;
   let ourTurn = clock.now() + LEADERS_TURN_MS;
-  const base = { logId };
   let refused = '';
-  for (;;) {
-    let last: Pick<LogTail, 'detail' | 'isUnknown'>;
+  const read = async (): Promise<{ tail: LogTail; isFinal?: boolean }> => {
     try {
       const { state, lsn } = await deps.cluster.findTail(Number(logId));
       const answer = state === 'open' ? await askPartition(deps, Number(logId)) : undefined;
-      if (answer?.state === 'yes') return { ...base, tail: lsn, writable: true };
-      last =
+      if (answer?.state === 'yes') return { tail: { logId, tail: lsn, writable: true }, isFinal: true };
+      const why =
         answer === undefined ? { detail: `sealed at ${lsn}${refused}` } : describeOpen(logId, lsn, answer);
       // If the admin API is unreachable, waiting longer would not help.
       if (answer?.state === 'unknown' && answer !== REPLICAS_UNKNOWN && clock.now() > ourTurn)
-        return { ...base, tail: lsn, writable: false, ...last };
+        return { tail: { logId, tail: lsn, writable: false, ...why }, isFinal: true };
       if (state === 'sealed' && clock.now() > ourTurn) {
         ourTurn = clock.now() + LEADERS_TURN_MS;
         refused = await extensionRefused(deps, Number(logId));
       }
+      return { tail: { logId, writable: false, ...why } };
     } catch (error) {
       if (!isPortError(error)) throw error;
-      last = { isUnknown: true, detail: `its tail could not be found: ${error.message}` };
+      const detail = `its tail could not be found: ${error.message}`;
+      return { tail: { logId, writable: false, isUnknown: true, detail } };
     }
-    if (clock.now() > deadline) return { ...base, writable: false, ...last };
-    await clock.sleep(TRY_AGAIN_MS);
-  }
+  };
+  const schedule = { forMs: patienceMs, everyMs: TRY_AGAIN_MS };
+  return (await pollUntil(clock, schedule, read, ({ isFinal = false }) => isFinal)).tail;
 }
 
 function describeOpen(

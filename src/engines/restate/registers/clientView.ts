@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isPortError } from '../../../core/errors.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
 import { formatInvocationId } from '../../../core/restate/invocationId.ts';
+import { systemClock } from '../../../system/machine.ts';
 import { errorCodes, NOT_SENT } from '../../../system/network.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import type { Dialer } from '../client/dialer.ts';
 import type { askTables } from '../client/sql.ts';
@@ -42,18 +43,21 @@ export async function askAsClient(
   const usable = usableAdmins(admins);
   if (usable.length === 0) return { state: 'unknown', detail: describeUnusable(admins) };
   let last: PartitionAnswer = { state: 'unknown', detail: 'no node with the admin role answers' };
-  for (let tries = 1; tries <= TRIES; tries += 1) {
+  const ask = async (): Promise<PartitionAnswer> => {
     for (const admin of usable) {
       const answer = await askAt(dialer, admin, path, timeoutMs);
-      if (answer?.state === 'yes') return answer;
       if (answer === undefined) continue;
       last = answer;
       break;
     }
-    if (last.state !== 'no' || tries === TRIES) break;
-    await sleep(PAUSE_MS);
-  }
-  return last;
+    return last;
+  };
+  return await pollUntil(
+    systemClock,
+    { attempts: TRIES, everyMs: PAUSE_MS },
+    ask,
+    ({ state }) => state !== 'no',
+  );
 }
 
 const UNREACHABLE = [...NOT_SENT, 'ECONNRESET', 'UND_ERR_SOCKET'];

@@ -7,6 +7,7 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { rest } from '../../../system/retry.ts';
 import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { countersSchema } from '../results.ts';
@@ -129,7 +130,7 @@ async function runLoad(app: App, { title, call, calls, file, record }: RecordedL
   const ended = new AbortController();
   const keepSaving = async () => {
     for (let isLast = false; !isLast; ) {
-      await clock.sleep(SAVE_EVERY_MS, ended.signal).catch(() => undefined);
+      await rest(clock, SAVE_EVERY_MS, ended.signal);
       isLast = ended.signal.aborted;
       await replaceFile(file, JSON.stringify(record));
     }

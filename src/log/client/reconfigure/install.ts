@@ -7,7 +7,7 @@ import {
   type Segment,
 } from '../../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
-import { DrError, isPortError, type PortError } from '../../../core/errors.ts';
+import { DrError, isFailure, isPortError, type PortError } from '../../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../../core/generation.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
 import type { MetaStore } from '../../metaStore.ts';
@@ -116,7 +116,7 @@ export async function snapshotBestEffort(ctx: LogContext, chain: Chain): Promise
   try {
     await write(ctx, ctx.snapshots, chain);
   } catch (error) {
-    if (!(error instanceof DrError) && !isPortError(error)) throw error;
+    if (!isFailure(error)) throw error;
     ctx.reporter.warn(
       `Version ${chain.version} of log ${ctx.logId} is not in the repository: ${error.message}. Run \`vlog-dr backup\`.`,
     );

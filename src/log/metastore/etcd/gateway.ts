@@ -1,7 +1,8 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Agent } from 'undici';
 import { z } from 'zod';
 import { decodeJson } from '../../../core/codec/chain.ts';
+import { systemClock } from '../../../system/machine.ts';
+import { retry } from '../../../system/retry.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
 import { SplitGuard } from './split.ts';
 
@@ -82,22 +83,21 @@ export class EtcdGateway {
    * election is in progress, and the read is retried for up to one request timeout.
    */
   async read<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
-    let deadline: number | undefined;
-    for (;;) {
-      try {
-        return await this.#failOver(
-          (endpoint) => this.ask(endpoint, call, request),
-          () => true,
-        );
-      } catch (error) {
-        const isElecting = error instanceof EtcdError && error.reason === 'noLeader';
-        // Start the deadline at the first such response: etcd holds a read during an election, and rejects it once
-        // there is a new leader.
-        deadline ??= Date.now() + this.#options.requestTimeoutMs;
-        if (!isElecting || Date.now() >= deadline) throw error;
-      }
-      await sleep(ELECTION_PAUSE_MS);
+    const ask = (): Promise<Reply> =>
+      this.#failOver(
+        (endpoint) => this.ask(endpoint, call, request),
+        () => true,
+      );
+    const isElecting = (error: unknown): boolean => error instanceof EtcdError && error.reason === 'noLeader';
+    try {
+      return await ask();
+    } catch (error) {
+      if (!isElecting(error)) throw error;
     }
+    // The timeout starts at the first such response: etcd holds a read during an election, and rejects it once there is
+    // a new leader.
+    const schedule = { forMs: this.#options.requestTimeoutMs, everyMs: ELECTION_PAUSE_MS };
+    return await retry(systemClock, schedule, ask, isElecting);
   }
 
   /** Sends a write. It fails over to another member only if the previous one certainly did nothing. */

@@ -1,6 +1,7 @@
 import type { Entry } from '../../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
+import { backOffMs } from '../../../system/retry.ts';
 import { encodeDescriptor, encodeRecord } from '../../server/lmdb/records.ts';
 import type { Step } from '../../server/machine/commands.ts';
 import type { LogletRecord, Write } from '../../server/store.ts';
@@ -91,8 +92,6 @@ export class Transactions {
   }
 }
 
-const MOST_DOUBLINGS = 5;
-
 /**
  * Sleeps for a random multiple of the time that the failed write took, so that the delay suits the ensemble's latency.
  * The range doubles with each conflict.
@@ -103,9 +102,8 @@ export function backOff(
   startedAt: number,
 ): Promise<void> {
   const roundTripMs = Math.min(50, Math.max(1, clock.now() - startedAt));
-  return clock.sleep(
-    2 * roundTripMs + random.below(roundTripMs * 2 ** Math.min(conflicts + 1, MOST_DOUBLINGS)),
-  );
+  const rangeMs = backOffMs({ firstMs: 2 * roundTripMs, mostMs: 32 * roundTripMs }, conflicts);
+  return clock.sleep(2 * roundTripMs + random.below(rangeMs));
 }
 
 /** Returns false, having changed nothing, if another client wrote first. */

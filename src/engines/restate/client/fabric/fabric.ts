@@ -1,9 +1,10 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { largest } from '../../../../core/compare.ts';
 import { isPortError, PortError } from '../../../../core/errors.ts';
 import { splitLogletId } from '../../../../core/restate/loglets.ts';
 import type { NewRecord, StoredRecord } from '../../../../core/restate/records.ts';
 import { collectBuffersPromptly } from '../../../../system/garbage.ts';
+import { systemClock } from '../../../../system/machine.ts';
+import { retry } from '../../../../system/retry.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../../cluster.ts';
 import { encodeMessage, type Field, lengthPrefixed, Message } from '../../format/bilrost.ts';
 import type { RestateClient } from '../client.ts';
@@ -174,16 +175,14 @@ export class Fabric implements RecordAccess {
 
   async #call(address: string, call: FabricCall): Promise<Message> {
     const connection = await this.#connect(address);
-    for (let tries = 1; ; tries += 1) {
-      try {
-        const reply = await connection.call(call);
-        if (reply.length > 2 * READ_BYTES) collectBuffersPromptly();
-        return decoded(address, () => new Message(reply));
-      } catch (error) {
-        if (!isPortError(error, 'unavailable') || !connection.isOpen || tries === TRIES) throw error;
-        await sleep(RETRY_MS);
-      }
-    }
+    const reply = await retry(
+      systemClock,
+      { attempts: TRIES, everyMs: RETRY_MS },
+      () => connection.call(call),
+      (error) => isPortError(error, 'unavailable') && connection.isOpen,
+    );
+    if (reply.length > 2 * READ_BYTES) collectBuffersPromptly();
+    return decoded(address, () => new Message(reply));
   }
 
   /** Replaces a connection that has failed, because a recovery restarts nodes. */
