@@ -1,4 +1,4 @@
-import type { CommandSpec, CommandTable } from './cli/app.ts';
+import type { CommandTable } from './cli/app.ts';
 import { withEarlierCommands } from './compat/commands.ts';
 import { guide } from './guide/options.ts';
 import { drill, sandbox } from './lab/options.ts';
@@ -73,7 +73,7 @@ function startText(): string {
 }
 
 /** In the order of the manual. */
-const COMMANDS: readonly CommandSpec<App>[] = [
+const COMMANDS = [
   ...assess,
   ...init,
   ...doctor,
@@ -117,7 +117,13 @@ const COMMANDS: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr completion bash > vlog-dr.bash'],
     load: async () => (await import('./completion.ts')).completionCommand,
   },
-];
+] as const;
+
+declare module './cli/declarations.ts' {
+  interface Declarations {
+    readonly commands: (typeof COMMANDS)[number];
+  }
+}
 
 export const COMMAND_TABLE: CommandTable<App> = {
   commands: withEarlierCommands(COMMANDS),

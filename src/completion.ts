@@ -21,7 +21,7 @@ interface Completions {
 const SHELLS: Readonly<Record<string, (completions: Completions) => string>> = { bash, zsh, fish };
 
 /** Implements `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts call. */
-export const completionCommand: Command<App> = async (app, [what = '', kind = ''], options) => {
+export const completionCommand: Command<App, 'completion'> = async (app, [what = '', kind = ''], options) => {
   await app.out.bytes(await textOf(app, what, kind, options));
   return EXIT.done;
 };
@@ -194,7 +194,8 @@ const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<rea
   runs: async (app) => (await app.runs(await app.anyConfig()).list()).map(({ runId }) => runId),
   'playbook-runs': async (app) =>
     (await app.playbookRuns(await app.anyConfig()).list()).map(({ runId }) => runId),
-  playbooks: async (app, options) => (await loadPlaybooks(app, options)).map(({ playbook }) => playbook.id),
+  playbooks: async (app, options) =>
+    (await loadPlaybooks(app, options.forCommand('playbook list'))).map(({ playbook }) => playbook.id),
   scenarios: async () => SCENARIOS.map(({ name }) => name),
 };
 

@@ -14,6 +14,7 @@ import type { MetaStore } from '../log/metaStore.ts';
 import type { Repository } from '../repository/repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Exited } from '../system/subprocess.ts';
+import type { CommandPath, ListName, OptionSpec } from './declarations.ts';
 import { type Options, usageError } from './options.ts';
 
 /** Flags that every command takes. */
@@ -204,8 +205,15 @@ export interface Servers {
   runShell(command: string, env: Readonly<Record<string, string>>): Promise<Exited>;
 }
 
-/** The handler of a parsed command line. `A` is the part of the application that it needs. */
-export type Command<A> = (app: A, args: readonly string[], options: Options) => Promise<ExitCode>;
+/**
+ * The handler of a parsed command line. `A` is the part of the application that it needs. A handler that
+ * reads options names its command in `Path`.
+ */
+export type Command<A, Path extends CommandPath = CommandPath> = (
+  app: A,
+  args: readonly string[],
+  options: Options<Path>,
+) => Promise<ExitCode>;
 
 /**
  * Describes one command for `--help`, and how to load its implementation. A spec does not load the command's
@@ -222,22 +230,27 @@ export interface CommandSpec<A = never> {
   readonly description?: string;
   /** Complete command lines. The same test requires at least one. */
   readonly examples?: readonly string[];
-  /** flags, description, and `repeat` for an option that may be given several times. */
-  readonly options?: readonly (readonly [flags: string, text: string, repeat?: 'repeat'])[];
+  readonly options?: readonly OptionSpec[];
   /** Options of earlier releases. They are accepted, but left out of the help, the manual and completions. */
-  readonly hiddenOptions?: CommandSpec['options'];
+  readonly hiddenOptions?: readonly OptionSpec[];
   /** Hides the whole command, in the same way as `hiddenOptions`. */
   readonly hidden?: true;
   /** The command shuts itself down when it is interrupted, so `main` only signals it. */
   readonly endsItself?: true;
-  readonly load: () => Promise<Command<A>>;
+  readonly load: () => Promise<Command<A, never>>;
 }
 
+/** A declared command whose handler reads the options of that command, and not those of another. */
+export type Handled<A> = CommandSpec<A> &
+  {
+    [Path in CommandPath]: { readonly path: Path; readonly load: () => Promise<Command<A, Path>> };
+  }[CommandPath];
+
 /** The options of every command that plans before it acts. */
-export const PLAN_OPTIONS: NonNullable<CommandSpec['options']> = [
+export const PLAN_OPTIONS = [
   ['--plan-out <FILE>', 'save the plan to a new file, for `vlog-dr apply FILE`'],
   ['--apply', 'apply the plan, after showing it and asking for confirmation'],
-];
+] as const;
 
 /**
  * All commands. A command that lists or runs other commands receives this table, so that it does not have to import
@@ -294,12 +307,12 @@ export async function confirmApply(
 }
 
 /** Returns the value of an option, and prompts for it if it was omitted. */
-export async function optionOrAnswer(
+export async function optionOrAnswer<Path extends CommandPath>(
   app: Cli,
-  options: Options,
-  { name, message }: { readonly name: string; readonly message: string },
+  options: Options<Path>,
+  { name, message }: { readonly name: ListName<Path>; readonly message: string },
 ): Promise<string> {
-  const value = options.text(name) ?? (await app.prompter.text({ message, flag: `--${name}` }));
+  const value = options.texts(name)[0] ?? (await app.prompter.text({ message, flag: `--${name}` }));
   if (value === '') throw usageError(`--${name} is required.`);
   return value;
 }

@@ -5,7 +5,7 @@ import type { CommandSpec, CommandTable } from './app.ts';
 import { Options, toFlag, usageError } from './options.ts';
 
 /** Flags that every command accepts, before or after its name. */
-export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[] = [
+export const GLOBAL_OPTIONS = [
   ['--config <FILE>', 'the configuration file (default: ./vlog-dr.yaml)'],
   ['--cluster <NAME>', 'the cluster to use, if the file describes several'],
   ['--state-dir <DIR>', 'the directory for journals, plans and locks'],
@@ -18,14 +18,20 @@ export const GLOBAL_OPTIONS: readonly (readonly [flags: string, text: string])[]
   ['--yes', 'skip the confirmation prompt; this never accepts a loss or another risk'],
   ['--no-input', 'never prompt; fail and name the missing flag instead'],
   ['--verbose', 'show more detail, including the causes and stacks of errors'],
-];
+] as const;
+
+declare module './declarations.ts' {
+  interface Declarations {
+    readonly global: { readonly options: typeof GLOBAL_OPTIONS };
+  }
+}
 
 const QUANTITIES = 'Durations and sizes accept units: 90s, 1.5h, 30d, 1w; 512KiB, 50MB.';
 
 export interface Invocation<A> {
   readonly spec: CommandSpec<A>;
   readonly args: readonly string[];
-  readonly options: Options;
+  readonly options: Options<never>;
   /** All option values as commander parsed them, including the global flags. */
   readonly values: Readonly<Record<string, unknown>>;
 }

@@ -21,7 +21,7 @@ const LAST_CHANCE_MS = 5_000;
 /** Implements `--webhook-file`. Returns a function that queues an alarm without blocking. */
 export async function openWebhook(
   app: Cli & Files & Clusters & Endpoints,
-  options: Options,
+  options: Options<'assess' | 'backup'>,
   warn: (text: string) => void = app.reporter.warn,
 ): Promise<(alarm: AlarmMessage) => void> {
   const file = options.text('webhookFile');

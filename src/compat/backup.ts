@@ -7,9 +7,9 @@ import { mapDocuments, type Wrapper } from './wrapper.ts';
 
 /** The flags and JSON fields that `backup` and `backups list` had in dda11f9d. */
 
-const FOLLOW_FLAGS = ['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl'];
+const FOLLOW_FLAGS = ['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl'] as const;
 
-export const withEarlierBackup: Wrapper = (current) => async (app, args, given) => {
+export const withEarlierBackup: Wrapper<'backup'> = (current) => async (app, args, given) => {
   const isFollow = given.flag('follow');
   // Ignore an invalid configuration here. The current command reports it, after checking its own flags.
   const config = await app.anyConfig().catch(() => undefined);
@@ -48,7 +48,7 @@ function withSetEvents(app: App, cluster: string): App {
   return { ...app, out: { ...app.out, line } };
 }
 
-export const withEarlierList: Wrapper = (current) => async (app, args, options) => {
+export const withEarlierList: Wrapper<'backups list'> = (current) => async (app, args, options) => {
   if ((await app.anyConfig()).driver !== 'restate') return await current(app, args, options);
   const addSets = (document: BackupsListResult) => ({ ...document, sets: document.snapshots });
   const why = 'each backup of a Restate cluster holds the chains of all logs';

@@ -1,25 +1,18 @@
-import type { Command, CommandSpec } from '../cli/app.ts';
-import type { Options } from '../cli/options.ts';
+import type { Command, CommandSpec, Handled } from '../cli/app.ts';
+import type { CommandPath, OptionName } from '../cli/declarations.ts';
 import { OFFER_LOST } from '../guide/earlierPlaybooks.ts';
 import type { App } from '../verbs/app.ts';
-import type { Wrapper } from './wrapper.ts';
 
 /**
  * The commands and flags of earlier releases. They are hidden from the help, and each prints one line about its replacement.
  * Like the main table, this file loads a command's code only when that command runs.
  */
 
-interface Extension {
-  readonly hiddenOptions?: CommandSpec['options'];
-  /** If this returns false, the current command runs as it is and no more code is loaded. */
-  readonly isNeeded: (app: App, options: Options) => boolean;
-  readonly load: () => Promise<Wrapper>;
+interface Extension<Path extends CommandPath> {
+  /** The current command runs as it is, and no more code is loaded, unless one of these options is given. */
+  readonly onlyWith?: readonly OptionName<Path>[];
+  readonly load: () => Promise<(current: Command<App>) => Command<App, Path>>;
 }
-
-const always = () => true;
-const isJson = (app: App) => app.flags.json;
-const isGiven = (name: string) => (_: App, options: Options) =>
-  options.flag(name) || options.texts(name).length > 0;
 
 const LOST = ['--lost <NODE>', 'Restate: a node that is permanently lost', 'repeat'] as const;
 const ASK_FOR_LOST = [
@@ -27,67 +20,66 @@ const ASK_FOR_LOST = [
   'Restate: if the log cannot be sealed, plan to give up the unreachable nodes',
 ] as const;
 
-const planFields: Extension = {
-  isNeeded: isJson,
-  load: async () => (await import('./planFields.ts')).withPlanFields,
-};
-const twoPerson: Extension = {
-  hiddenOptions: [['--two-person', 'a second person approves every plan']],
-  isNeeded: isGiven('twoPerson'),
-  load: async () => (await import('./twoPerson.ts')).withTwoPersonNotice,
-};
-const lostNodes = {
-  isNeeded: (app, options) => ['lost', 'acceptLoss', 'offerLost'].some((name) => isGiven(name)(app, options)),
-  load: async () => (await import('./restate/lostNodes.ts')).withLostNodes,
-} satisfies Extension;
+const TWO_PERSON = ['--two-person', 'a second person approves every plan'] as const;
 
-const EXTENSIONS: Readonly<Record<string, Extension>> = {
-  apply: planFields,
-  assess: { isNeeded: isJson, load: async () => (await import('./restate/assess.ts')).withAssessFields },
-  backup: { isNeeded: always, load: async () => (await import('./backup.ts')).withEarlierBackup },
-  'backups list': { isNeeded: always, load: async () => (await import('./backup.ts')).withEarlierList },
-  'drill run': {
-    hiddenOptions: [['--repeat <N>', 'run the drill this many times, with consecutive seeds']],
-    isNeeded: (app, options) => isGiven('repeat')(app, options) || isGiven('report')(app, options),
-    load: async () => (await import('./drills/repeat.ts')).withRepeatAndRecords,
-  },
-  'force-new-cluster': planFields,
-  guide: twoPerson,
-  'playbook report': {
-    hiddenOptions: [['--format <FORMAT>', 'md (default) or html']],
-    isNeeded: isGiven('format'),
-    load: async () => (await import('./reports.ts')).withPlaybookReportFormat,
-  },
-  'playbook run': twoPerson,
-  'rebuild-metastore': planFields,
-  reconfigure: {
-    ...lostNodes,
-    hiddenOptions: [
+const HIDDEN_OPTIONS = [
+  { path: 'drill run', options: [['--repeat <N>', 'run the drill this many times, with consecutive seeds']] },
+  { path: 'guide', options: [TWO_PERSON] },
+  { path: 'playbook report', options: [['--format <FORMAT>', 'md (default) or html']] },
+  { path: 'playbook run', options: [TWO_PERSON] },
+  {
+    path: 'reconfigure',
+    options: [
       LOST,
       ['--accept-loss <LOG>', 'Restate: continue without records that only lost nodes may have', 'repeat'],
       ASK_FOR_LOST,
     ],
   },
+  { path: 'runs show', options: [['--format <FORMAT>', 'text (default), md or html']] },
+  { path: 'seal', options: [LOST, ASK_FOR_LOST] },
+  { path: 'serve logserver', options: [['--ca <FILE>', 'has no effect']] },
+] as const;
+
+const planFields = {
+  onlyWith: ['json'],
+  load: async () => (await import('./planFields.ts')).withPlanFields,
+} as const;
+const twoPerson = {
+  onlyWith: ['twoPerson'],
+  load: async () => (await import('./twoPerson.ts')).withTwoPersonNotice,
+} as const;
+const lostNodes = {
+  onlyWith: ['lost', 'acceptLoss', 'offerLost'],
+  load: async () => (await import('./restate/lostNodes.ts')).withLostNodes,
+} as const;
+
+const EXTENSIONS: { readonly [Path in CommandPath]?: Extension<Path> } = {
+  apply: planFields,
+  assess: { onlyWith: ['json'], load: async () => (await import('./restate/assess.ts')).withAssessFields },
+  backup: { load: async () => (await import('./backup.ts')).withEarlierBackup },
+  'backups list': { load: async () => (await import('./backup.ts')).withEarlierList },
+  'drill run': {
+    onlyWith: ['repeat', 'report'],
+    load: async () => (await import('./drills/repeat.ts')).withRepeatAndRecords,
+  },
+  'force-new-cluster': planFields,
+  guide: twoPerson,
+  'playbook report': {
+    onlyWith: ['format'],
+    load: async () => (await import('./reports.ts')).withPlaybookReportFormat,
+  },
+  'playbook run': twoPerson,
+  'rebuild-metastore': planFields,
+  reconfigure: lostNodes,
   'runs resume': planFields,
-  'runs show': {
-    hiddenOptions: [['--format <FORMAT>', 'text (default), md or html']],
-    isNeeded: isGiven('format'),
-    load: async () => (await import('./reports.ts')).withRunReportFormat,
-  },
-  'sandbox load': {
-    isNeeded: always,
-    load: async () => (await import('./ignoredFlags.ts')).withNativeLoadFlags,
-  },
-  seal: { ...lostNodes, hiddenOptions: [LOST, ASK_FOR_LOST] },
-  'serve logserver': {
-    hiddenOptions: [['--ca <FILE>', 'has no effect']],
-    isNeeded: isGiven('ca'),
-    load: async () => (await import('./ignoredFlags.ts')).withCaNotice,
-  },
-  verify: { isNeeded: isJson, load: async () => (await import('./restate/verify.ts')).withVerifyFields },
+  'runs show': { onlyWith: ['format'], load: async () => (await import('./reports.ts')).withRunReportFormat },
+  'sandbox load': { load: async () => (await import('./ignoredFlags.ts')).withNativeLoadFlags },
+  seal: lostNodes,
+  'serve logserver': { onlyWith: ['ca'], load: async () => (await import('./ignoredFlags.ts')).withCaNotice },
+  verify: { onlyWith: ['json'], load: async () => (await import('./restate/verify.ts')).withVerifyFields },
 };
 
-const HIDDEN_COMMANDS: readonly CommandSpec<App>[] = [
+const HIDDEN_COMMANDS = [
   {
     path: 'playbook approve',
     args: '<FILE>',
@@ -110,19 +102,28 @@ const HIDDEN_COMMANDS: readonly CommandSpec<App>[] = [
     hidden: true,
     load: async () => (await import('./drills/commands.ts')).verifyRecordsCommand,
   },
-];
+] as const;
 
-export function withEarlierCommands(commands: readonly CommandSpec<App>[]): CommandSpec<App>[] {
+declare module '../cli/declarations.ts' {
+  interface Declarations {
+    readonly earlier: (typeof HIDDEN_OPTIONS | typeof HIDDEN_COMMANDS)[number];
+  }
+}
+
+export function withEarlierCommands(commands: readonly Handled<App>[]): CommandSpec<App>[] {
   return [...commands.map(extend), ...HIDDEN_COMMANDS];
 }
 
-function extend(spec: CommandSpec<App>): CommandSpec<App> {
+function extend(spec: Handled<App>): CommandSpec<App> {
   const extension = EXTENSIONS[spec.path];
   if (extension === undefined) return spec;
-  const { hiddenOptions = [], isNeeded, load } = extension;
-  const command: Command<App> = async (app, args, options) => {
-    const current = await spec.load();
-    return await (isNeeded(app, options) ? (await load())(current) : current)(app, args, options);
+  const { onlyWith, load } = extension;
+  const command: Command<App, never> = async (app, args, options) => {
+    // The table gives each wrapper the options of the command that it wraps.
+    const current = (await spec.load()) as Command<App>;
+    const isNeeded = onlyWith === undefined || options.has(...onlyWith);
+    return await (isNeeded ? (await load())(current) : current)(app, args, options);
   };
+  const hiddenOptions = HIDDEN_OPTIONS.find(({ path }) => path === spec.path)?.options ?? [];
   return { ...spec, hiddenOptions, load: async () => command };
 }

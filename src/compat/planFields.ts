@@ -1,10 +1,9 @@
 import type { LogPlan, RebuildPlan } from '../verbs/rebuild-metastore/native/schema.ts';
 import type { AnyPlan } from '../verbs/savedPlans.ts';
-import { mapDocuments, type Wrapper } from './wrapper.ts';
+import { withDocuments } from './wrapper.ts';
 
 /** Fields that the `--json` plans of dda11f9d had. They are only printed: saved plans and their digests do not have them. */
-export const withPlanFields: Wrapper = (current) => (app, args, options) =>
-  current(mapDocuments(app, addPlanFields), args, options);
+export const withPlanFields = withDocuments(addPlanFields);
 
 function addPlanFields(plan: AnyPlan): object {
   if (plan.kind === 'rebuild-metastore') return addOtherSides(plan);

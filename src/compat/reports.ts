@@ -10,16 +10,17 @@ import { capture, type Wrapper } from './wrapper.ts';
 
 /** `--format` of `playbook report` and `runs show`. As in dda11f9d, `--json` takes precedence over it. */
 
-export const withPlaybookReportFormat: Wrapper = (current) => async (app, args, options) => {
-  const format = options.oneOf('format', ['md', 'html']);
-  app.reporter.warn('--format is deprecated: without it, the report is printed as Markdown.');
-  if (format === 'md' || app.flags.json) return await current(app, args, options);
-  const { exit, text } = await capture(current, app, args, options);
-  await print(app, text, format);
-  return exit;
-};
+export const withPlaybookReportFormat: Wrapper<'playbook report'> =
+  (current) => async (app, args, options) => {
+    const format = options.oneOf('format', ['md', 'html']);
+    app.reporter.warn('--format is deprecated: without it, the report is printed as Markdown.');
+    if (format === 'md' || app.flags.json) return await current(app, args, options);
+    const { exit, text } = await capture(current, app, args, options);
+    await print(app, text, format);
+    return exit;
+  };
 
-export const withRunReportFormat: Wrapper = (current) => async (app, args, options) => {
+export const withRunReportFormat: Wrapper<'runs show'> = (current) => async (app, args, options) => {
   const format = options.oneOf('format', ['text', 'md', 'html']);
   app.reporter.warn('--format is deprecated: without it, the same report is printed as text.');
   if (format === 'text' || app.flags.json) return await current(app, args, options);

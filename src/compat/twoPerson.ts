@@ -9,7 +9,7 @@ import type { Wrapper } from './wrapper.ts';
 const REPLACEMENT = 'save the plan with --plan-out and let the second person apply that file';
 
 /** The playbook engine enforces the approval itself, so that a resumed run cannot skip it. */
-export const withTwoPersonNotice: Wrapper = (current) => (app, args, options) => {
+export const withTwoPersonNotice: Wrapper<'guide' | 'playbook run'> = (current) => (app, args, options) => {
   app.reporter.warn(`--two-person is deprecated: ${REPLACEMENT}.`);
   return current(app, args, options);
 };

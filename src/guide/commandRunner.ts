@@ -25,7 +25,7 @@ const CHOOSING = [
   'metastore',
   'requestTimeout',
   'tokenFile',
-];
+] as const;
 
 export interface CliRunner extends Runner {
   /** Asks a question before any step has begun, so the cached assessment stays valid. */
@@ -67,7 +67,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
   };
   // With an answers file, the output does not pause between pages.
   const { screen, ...prompter } = app.prompter;
-  const isRead = screen !== undefined && options.text('answers') === undefined;
+  const isRead = screen !== undefined && !options.forCommand('playbook run').has('answers');
   const pages = new Pages(app.reporter, isRead ? app.prompter : prompter);
   app.defer(async () => pages.showRest());
   const runCommand = async (command: readonly string[], difference: Partial<App> = {}): Promise<Outcome> => {

@@ -54,7 +54,7 @@ export const playbookLintCommand: Command<App> = async (app, paths) => {
   return ok && files.length > 0 ? EXIT.done : EXIT.usage;
 };
 
-export const playbookListCommand: Command<App> = async (app, _, options) => {
+export const playbookListCommand: Command<App, 'playbook list'> = async (app, _, options) => {
   const known = await loadPlaybooks(app, options);
   const playbooks = known.map(({ playbook, file, isShipped }) => {
     const { id, title, severity, symptom, drivers, minutes } = playbook;
@@ -92,13 +92,13 @@ export const playbookReportCommand: Command<App> = async (app, [runId = '']) => 
 };
 
 /** `playbook resume ID`: continues a run at the same step, with its original playbook and answers. */
-export const playbookResumeCommand: Command<App> = async (app, [runId = ''], options) => {
+export const playbookResumeCommand: Command<App, 'playbook resume'> = async (app, [runId = ''], options) => {
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   return continuePlaybook(app, options, { runner: createRunner(app, options), playbooks, runId });
 };
 
 /** `playbook run ID`: runs a playbook step by step. Refuses if the playbook does not fit the cluster's state. */
-export const playbookRunCommand: Command<App> = async (app, [id = ''], options) => {
+export const playbookRunCommand: Command<App, 'playbook run'> = async (app, [id = ''], options) => {
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
   const playbooks = known.map((one) => one.playbook);
@@ -106,7 +106,7 @@ export const playbookRunCommand: Command<App> = async (app, [id = ''], options) 
 };
 
 /** `playbook show ID`: prints a whole playbook, so that it can be read before it is needed. */
-export const playbookShowCommand: Command<App> = async (app, [id = ''], options) => {
+export const playbookShowCommand: Command<App, 'playbook show'> = async (app, [id = ''], options) => {
   const { playbook, file, isShipped } = findPlaybook(await loadPlaybooks(app, options), id);
   app.out.result({ playbook, file, shipped: isShipped }, () => playbookText(playbook));
   return EXIT.done;

@@ -20,7 +20,7 @@ import { paragraph, playbookText } from './text.ts';
 
 interface Guide {
   readonly app: App;
-  readonly options: Options;
+  readonly options: Options<'playbook run'>;
   readonly runner: CliRunner;
   readonly playbooks: readonly Playbook[];
 }
@@ -29,7 +29,8 @@ interface Guide {
  * `guide`: assesses the cluster, says in one sentence what is wrong and what still works, asks at most three questions,
  * and runs the playbook that fits. If it cannot prompt, it only prints its proposal.
  */
-export const guideCommand: Command<App> = async (app, _, options): Promise<ExitCode> => {
+export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
+  const options = given.forCommand('playbook run');
   const playbooks = (await loadPlaybooks(app, options)).map((one) => one.playbook);
   const guide: Guide = { app, options, runner: createRunner(app, options), playbooks };
   const stage = app.reporter.stage('assessing the cluster');

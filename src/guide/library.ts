@@ -1,4 +1,5 @@
 import type { CommandSpec, CommandTable } from '../cli/app.ts';
+import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../cli/program.ts';
 import type { AnyConfig } from '../config/config.ts';
@@ -18,7 +19,10 @@ interface KnownPlaybook {
  * overrides a shipped one with the same id. An invalid user playbook is skipped with a warning, so that it cannot block
  * a recovery.
  */
-export async function loadPlaybooks(app: App, options: Options): Promise<KnownPlaybook[]> {
+export async function loadPlaybooks(
+  app: App,
+  options: Options<Declaring<'playbooks'>>,
+): Promise<KnownPlaybook[]> {
   const known = new Map<string, KnownPlaybook>();
   for (const file of await yamlFiles(app, app.shippedPlaybooks)) {
     const { playbook, problems } = await readPlaybook(app, file);
@@ -74,7 +78,7 @@ export function configIfAny(app: App): Promise<AnyConfig | undefined> {
 /**
  * The configuration's directory, if there is one, followed by those of `--playbooks`, which therefore take precedence.
  */
-async function ownDirectories(app: App, options: Options): Promise<string[]> {
+async function ownDirectories(app: App, options: Options<Declaring<'playbooks'>>): Promise<string[]> {
   const given = options.texts('playbooks').map(app.absolute);
   const config = await configIfAny(app);
   return config?.playbooksDir === undefined ? given : [config.playbooksDir, ...given];
@@ -86,7 +90,7 @@ const NOT_IN_PLAYBOOKS =
 /**
  * The flags that a step may not pass. A step must work on the cluster that the operator chose, so it may pass only
  * harmless global options, and cannot name another cluster or a file of secrets. The remaining flags are passed by the
- * engine itself after asking, or would keep a command from ending.
+ * engine itself after asking, would keep a command from ending, or would run a shell command.
  */
 const NOT_GIVEN = [
   ...GLOBAL_OPTIONS.map(([flags]) => flags.split(' ')[0] ?? '').filter(
@@ -94,6 +98,7 @@ const NOT_GIVEN = [
   ),
   ...['--plan-out', '--watch', '--follow', '--into', '--from-metastore', '--heartbeat-url', '--webhook-file'],
   '--ca-file',
+  '--check',
 ];
 
 /** Validates commands with commander itself, so that a playbook accepts exactly what the command line accepts. */

@@ -1,13 +1,10 @@
-import type { CommandSpec } from '../cli/app.ts';
-import type { App } from '../verbs/app.ts';
-
 const OWN_PLAYBOOKS = [
   '--playbooks <DIR>',
   'a directory with your own playbooks; may be repeated',
   'repeat',
 ] as const;
 
-export const guide: readonly CommandSpec<App>[] = [
+export const guide = [
   {
     path: 'guide',
     summary: 'report what is wrong, and walk through the recovery',
@@ -85,4 +82,4 @@ export const guide: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr playbook lint my-playbooks/'],
     load: async () => (await import('./commands.ts')).playbookLintCommand,
   },
-];
+] as const;

@@ -1,3 +1,4 @@
+import type { Declaring } from '../cli/declarations.ts';
 import { type Options, usageError } from '../cli/options.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import type { App } from '../verbs/app.ts';
@@ -18,7 +19,7 @@ type Given = Pick<Context, 'runner' | 'playbooks'>;
 /** Runs a playbook from its beginning. Throws `E_PLAYBOOK_UNFIT` if it does not fit the cluster's state. */
 export async function startPlaybook(
   app: App,
-  options: Options,
+  options: Options<'playbook run'>,
   { runner, playbooks, playbook }: Given & { readonly playbook: Playbook },
 ): Promise<ExitCode> {
   const answers = await answersFor(app, options, playbook);
@@ -37,7 +38,7 @@ export async function startPlaybook(
 /** Resumes a run at the step where it stopped. */
 export async function continuePlaybook(
   app: App,
-  options: Options,
+  options: Options<Declaring<'answers'>>,
   { runner, playbooks, runId }: Given & { readonly runId: string },
 ): Promise<ExitCode> {
   const { planJson } = await app.playbookRuns(await app.anyConfig()).show(runId);
@@ -53,7 +54,7 @@ export async function continuePlaybook(
 }
 
 /** Reads the answers file. Answers for another playbook are rejected, because they would be misinterpreted. */
-async function answersFor(app: App, options: Options, playbook: Playbook) {
+async function answersFor(app: App, options: Options<Declaring<'answers'>>, playbook: Playbook) {
   const file = options.text('answers');
   if (file === undefined) return undefined;
   const answers = parseAnswers(await app.readText(file), file);

@@ -1,9 +1,6 @@
-import type { CommandSpec } from '../cli/app.ts';
-import type { App } from '../verbs/app.ts';
-
 const DIR = ['--dir <DIR>', 'the directory of the sandbox'] as const;
 
-export const drill: readonly CommandSpec<App>[] = [
+export const drill = [
   {
     path: 'drill list',
     summary: 'list the drill scenarios',
@@ -36,14 +33,14 @@ export const drill: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr drill shadow'],
     load: async () => (await import('./drill/commands.ts')).drillShadowCommand,
   },
-];
+] as const;
 
 /** Defines a subcommand that applies one action to selected processes of a sandbox. */
-function onMembers(
-  verb: 'kill' | 'pause' | 'resume' | 'start' | 'wipe',
+function onMembers<Verb extends 'kill' | 'pause' | 'resume' | 'start' | 'wipe'>(
+  verb: Verb,
   summary: string,
   description: string,
-): CommandSpec<App> {
+) {
   return {
     path: `sandbox ${verb}`,
     args: '[ID...]',
@@ -52,10 +49,10 @@ function onMembers(
     examples: [`vlog-dr sandbox ${verb} s1 s2 --dir lab`],
     options: [DIR, ['--zone <ZONE>', 'all LogServers of this zone']],
     load: async () => (await import('./sandbox/commands.ts'))[verb],
-  };
+  } as const;
 }
 
-export const sandbox: readonly CommandSpec<App>[] = [
+export const sandbox = [
   {
     path: 'sandbox up',
     summary: 'start a local cluster in the background',
@@ -196,4 +193,4 @@ export const sandbox: readonly CommandSpec<App>[] = [
     options: [DIR, ['--delete', 'also delete the directory']],
     load: async () => (await import('./sandbox/commands.ts')).down,
   },
-];
+] as const;

@@ -12,7 +12,7 @@ import type { MetaStore } from '../log/metaStore.ts';
 /**
  * The evidence that the flags name. Local paths are made absolute, so that a run can be resumed from another directory.
  */
-export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOptions {
+export function evidenceFrom(app: Files & Stores, options: Options<'rebuild-metastore'>): EvidenceOptions {
   const into = options.text('into');
   const located = (location: string) =>
     isAddress(location) ? location : app.absolute(location.replace(/^file:\/\//, ''));
@@ -33,7 +33,9 @@ export function evidenceFrom(app: Files & Stores, options: Options): EvidenceOpt
 const CHECK_SECONDS = 10;
 
 /** How long each server may spend verifying its entries for a plan. */
-export function parseCheckTime(options: Options): Pick<ExtraEvidence, 'checkMs'> {
+export function parseCheckTime(
+  options: Options<'rebuild-metastore' | 'force-new-cluster'>,
+): Pick<ExtraEvidence, 'checkMs'> {
   const checkMs =
     options.duration('checkEntries', { bare: SECOND_MS, least: 0 }) ?? CHECK_SECONDS * SECOND_MS;
   return checkMs === 0 ? {} : { checkMs };

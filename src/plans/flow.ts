@@ -7,6 +7,7 @@ import {
   type Stores,
   type Typed,
 } from '../cli/app.ts';
+import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { pasteable, sameCommand } from '../cli/typed.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
@@ -140,7 +141,7 @@ export async function finishPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
   { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
-  options: Options,
+  options: Options<Declaring<'planOut'>>,
 ): Promise<ExitCode> {
   const saved = { plan, evidence };
   const file = options.text('planOut');

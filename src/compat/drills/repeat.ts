@@ -7,7 +7,7 @@ import { computeSpread } from './spread.ts';
 type Run = Captured<DrillResult & { readonly record?: string }>;
 
 /** `drill run --repeat N`, and the parts of `--report` that `drill verify-records` needs. */
-export const withRepeatAndRecords: Wrapper = (current) => async (app, args, options) => {
+export const withRepeatAndRecords: Wrapper<'drill run'> = (current) => async (app, args, options) => {
   const repeat = options.count('repeat', 1);
   if (repeat !== undefined)
     app.reporter.warn('--repeat is deprecated: run the drill in a loop, with --seed.');

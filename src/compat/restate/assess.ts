@@ -1,9 +1,8 @@
 import type { AssessedLog, Assessment } from '../../verbs/assess/result.ts';
-import { mapDocuments, type Wrapper } from '../wrapper.ts';
+import { withDocuments } from '../wrapper.ts';
 
 /** Adds the fields that `assess --json` had for Restate in dda11f9d. */
-export const withAssessFields: Wrapper = (current) => (app, args, options) =>
-  current(mapDocuments(app, addAssessFields), args, options);
+export const withAssessFields = withDocuments(addAssessFields);
 
 export function addAssessFields(assessment: Assessment): object {
   if (assessment.cluster.engine !== 'restate') return assessment;

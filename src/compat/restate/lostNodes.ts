@@ -8,13 +8,15 @@ import type { EndLogState } from '../../verbs/seal/restate/plan.ts';
 import { ignoreFlags } from '../ignoredFlags.ts';
 import { mapDocuments, type Wrapper } from '../wrapper.ts';
 
+type Sealing = 'seal' | 'reconfigure';
+
 const REPLACEMENT = '`vlog-dr rebuild-metastore --without-silent`';
 
 /**
  * `--lost` and `--accept-loss` of `seal` and `reconfigure` on Restate. If the log cannot be sealed without giving up nodes,
  * the command becomes the rebuild that gives them up for all logs. That plan asks for the same consents.
  */
-export const withLostNodes: Wrapper = (current) => async (app, args, options) => {
+export const withLostNodes: Wrapper<Sealing> = (current) => async (app, args, options) => {
   const [log = ''] = args;
   if ((await app.anyConfig()).driver !== 'restate')
     return await current(app, args, ignoreFlags(app, options, ['lost'], 'it applies only to Restate'));
@@ -31,15 +33,16 @@ export const withLostNodes: Wrapper = (current) => async (app, args, options) =>
   }
   app.reporter.warn(`Giving up nodes for a single log is deprecated: running ${REPLACEMENT} instead.`);
   const adding = mapDocuments(shared, (plan: RegistersPlan) => addForced(plan, state));
-  return await rebuildMetastoreCommand(adding, [], options.with({ withoutSilent: true, backup: true }));
+  const rebuild = options.forCommand('rebuild-metastore').with({ withoutSilent: true, backup: true });
+  return await rebuildMetastoreCommand(adding, [], rebuild);
 };
 
 /** A node that was declared lost gets no part in the new segment, even if it still answers. */
-function avoidLostNodes(options: Options, { nodes, answering }: EndLogState): Options {
+function avoidLostNodes(options: Options<Sealing>, { nodes, answering }: EndLogState): Options<Sealing> {
   const lost = options.texts('lost');
   const live = nodes.filter(({ id }) => answering.has(id));
   const others = live.filter(({ id, name }) => !lost.includes(name) && !lost.includes(toServerId(id)));
-  if (others.length === live.length || options.texts('servers').length > 0) return options;
+  if (others.length === live.length || options.forCommand('reconfigure').has('servers')) return options;
   const usable = others.filter(
     ({ roles, storageState }) => roles.includes('log-server') && storageState === 'read-write',
   );

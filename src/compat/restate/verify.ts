@@ -8,7 +8,7 @@ import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Verification, VerifyProblem } from '../../verbs/verify/result.ts';
-import { capture, type Wrapper } from '../wrapper.ts';
+import { type Captured, capture, type Wrapper } from '../wrapper.ts';
 
 const LOGS_AT_A_TIME = 16;
 
@@ -16,7 +16,7 @@ const LOGS_AT_A_TIME = 16;
  * Adds `nodes`, `logs` and `partitions`, which `verify --json` had for Restate in dda11f9d. The records are not checked a
  * second time: missing and thin ranges come from the problems that the current command found.
  */
-export const withVerifyFields: Wrapper = (current) => async (app, args, options) => {
+export const withVerifyFields: Wrapper<'verify'> = (current) => async (app, args, options) => {
   const config = await app.anyConfig().catch(() => undefined);
   if (config?.driver !== 'restate') return await current(app, args, options);
   const connection = await app.connectAny();
@@ -25,7 +25,12 @@ export const withVerifyFields: Wrapper = (current) => async (app, args, options)
   // The registers are read first, because `--probe` adds segments that were not checked.
   const { set } = await readRegisters(cluster);
   const shared = { ...app, connectAny: async () => connection };
-  const { exit, document, text, next } = await capture<Verification>(current, shared, args, options);
+  const { exit, document, text, next }: Captured<Verification> = await capture(
+    current,
+    shared,
+    args,
+    options,
+  );
   const { nodes, chains } = decodeSet('store', 'the store', set).set;
   const request = { cluster, problems: document.problems, isProbed: options.flag('probe') };
   const [observed, partitions, logs] = await Promise.all([

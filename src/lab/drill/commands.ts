@@ -30,7 +30,7 @@ import { type ShadowResult, shadow, shadowText } from './shadow.ts';
 import { PROVEN, type Told } from './truth.ts';
 
 /** `drill run SCENARIO`. Exits with 0 only if every loss was stated and accepted, and the verdicts were correct. */
-export const drillRunCommand: Command<App> = async (app, [name = ''], options) => {
+export const drillRunCommand: Command<App, 'drill run'> = async (app, [name = ''], options) => {
   const scenario = findScenario(name);
   const seed = options.count('seed') ?? app.random.below(1_000_000);
   const request = { seed, keep: options.flag('keep'), ...parseRequest(scenario, options) };
@@ -48,7 +48,7 @@ export const drillRunCommand: Command<App> = async (app, [name = ''], options) =
   return result.ok ? EXIT.done : EXIT.refused;
 };
 
-function parseRequest({ name, cluster }: AnyScenario, options: Options) {
+function parseRequest({ name, cluster }: AnyScenario, options: Options<'drill run'>) {
   const repository = options.text('repo');
   const playedOn: readonly DrillStore[] = cluster.metaStores;
   const metaStore = options.oneOf('metastore', ['file', 'etcd', 'builtin']) ?? cluster.metaStores[0];

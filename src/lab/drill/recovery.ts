@@ -24,7 +24,7 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
     prompter: unattendedPrompter,
   };
   const { app } = await stage.app.within(values, difference, { alone: true });
-  const options = new Options(values);
+  const options = new Options<'playbook run'>(values);
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);
   const results: object[] = [];

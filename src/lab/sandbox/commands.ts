@@ -1,5 +1,6 @@
 import { relative } from 'node:path';
 import type { Command, Output } from '../../cli/app.ts';
+import type { Declaring } from '../../cli/declarations.ts';
 import { type Options, parseLogId, toFlag, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
@@ -30,7 +31,7 @@ export const pause = toMembers(pauseMembers);
 export const resume = toMembers(resumeMembers);
 export const wipe = toMembers(wipeMembers);
 
-function toMembers(act: typeof killMembers): Command<App> {
+function toMembers(act: typeof killMembers): Command<App, Declaring<'zone'>> {
   return async (app, ids, options) => {
     const sandbox = await openSandbox(options.required('dir'));
     return told(app, await act(sandbox, membersIn(sandbox, ids, options), app.clock));
@@ -38,24 +39,28 @@ function toMembers(act: typeof killMembers): Command<App> {
 }
 
 /** `sandbox start ID…`, or `--zone Z` */
-export const start: Command<App> = async (app, ids, options) => {
+export const start: Command<App, 'sandbox start'> = async (app, ids, options) => {
   const access = await startableSandbox(app, options.required('dir'));
   return told(app, await startMembers(access, membersIn(access.sandbox, ids, options)));
 };
 
 /** `sandbox replace ID NEW` */
-export const replace: Command<App> = async (app, [lost = '', id = ''], options) => {
+export const replace: Command<App, 'sandbox replace'> = async (app, [lost = '', id = ''], options) => {
   const { replaceNode } = await import('./restate/lostDisks.ts');
   return told(app, await replaceNode(app, options.required('dir'), [lost, id]));
 };
 
-export const down: Command<App> = async (app, _, options) => {
+export const down: Command<App, 'sandbox down'> = async (app, _, options) => {
   const sandbox = await openSandbox(options.required('dir'));
   return told(app, await stopSandbox(sandbox, { clock: app.clock, deleteData: options.flag('delete') }));
 };
 
 /** Returns the members that were named by id, plus all LogServers of the zone in `--zone`. */
-function membersIn(sandbox: Sandbox, ids: readonly string[], options: Options): readonly string[] {
+function membersIn(
+  sandbox: Sandbox,
+  ids: readonly string[],
+  options: Options<Declaring<'zone'>>,
+): readonly string[] {
   const zone = options.text('zone');
   if (zone === undefined && ids.length === 0)
     throw usageError('Which members? Give their ids, or `--zone ZONE`.');
@@ -72,7 +77,7 @@ function told(app: App, result: VerbResult): ExitCode {
   return EXIT.done;
 }
 
-export const status: Command<App> = async (app, _, options) => {
+export const status: Command<App, 'sandbox status'> = async (app, _, options) => {
   const found = await sandboxStatus(await openSandbox(options.required('dir')));
   app.out.result(found, () => sandboxText(app.out, found));
   return EXIT.done;
@@ -101,7 +106,7 @@ function sandboxText(out: Output, found: SandboxStatus): string {
   ].join('\n');
 }
 
-export const corrupt: Command<App> = async (app, [server = ''], options) => {
+export const corrupt: Command<App, 'sandbox corrupt'> = async (app, [server = ''], options) => {
   const access = await accessSandbox(app, options.required('dir'));
   if (requireMember(access.sandbox, server) !== 'logServer')
     throw usageError(`${server} is not a LogServer.`);
@@ -117,7 +122,7 @@ export const corrupt: Command<App> = async (app, [server = ''], options) => {
   return EXIT.done;
 };
 
-export const strand: Command<App> = async (app, _, options) => {
+export const strand: Command<App, 'sandbox strand'> = async (app, _, options) => {
   const { connection, sandbox } = await accessSandbox(app, options.required('dir'));
   const logId = parseLogId(options.text('log') ?? '1');
   const result = await strandLog(connection, logId);
@@ -129,7 +134,7 @@ export const strand: Command<App> = async (app, _, options) => {
   return EXIT.done;
 };
 
-export const copy: Command<App> = async (app, _, options) => {
+export const copy: Command<App, 'sandbox copy-metastore'> = async (app, _, options) => {
   const access = await accessSandbox(app, options.required('dir'));
   const copied = await copyMetaStore(access);
   const result = options.flag('serve') ? await serveCopy(access) : copied;
@@ -142,7 +147,7 @@ export const copy: Command<App> = async (app, _, options) => {
 };
 
 /** `sandbox lose-metastore`: empties the MetaStore, or reverts it to its saved copy. */
-export const lose: Command<App> = async (app, _, options) => {
+export const lose: Command<App, 'sandbox lose-metastore'> = async (app, _, options) => {
   const dir = options.required('dir');
   if (options.flag('restoreCopy')) return restored(app, await accessSandbox(app, dir));
   const access = await startableSandbox(app, dir);
@@ -177,7 +182,7 @@ async function restored(app: App, access: SandboxAccess): Promise<ExitCode> {
 }
 
 /** `sandbox up --dir DIR` */
-export const sandboxUpCommand: Command<App> = async (app, _, options) => {
+export const sandboxUpCommand: Command<App, 'sandbox up'> = async (app, _, options) => {
   const isRestate = options.oneOf('driver', ['native', 'restate']) === 'restate';
   const status = await (isRestate ? upRestate(app, options) : upSandbox(app, parseRequest(options)));
   app.out.result(status, () => sandboxText(app.out, status));
@@ -186,17 +191,28 @@ export const sandboxUpCommand: Command<App> = async (app, _, options) => {
 
 /** The options that determine the shape of a sandbox. */
 const SHAPE = [
-  ...['driver', 'servers', 'zones', 'logs', 'durability', 'nodesetSize', 'minNodesetSize'],
-  ...['metastore', 'metadataNodes', 'repo', 'repoMode', 'repoEndpoint', 'repoRegion'],
-];
+  'driver',
+  'servers',
+  'zones',
+  'logs',
+  'durability',
+  'nodesetSize',
+  'minNodesetSize',
+  'metastore',
+  'metadataNodes',
+  'repo',
+  'repoMode',
+  'repoEndpoint',
+  'repoRegion',
+] as const;
 
-function madeWith(options: Options): MadeWith {
+function madeWith(options: Options<'sandbox up'>): MadeWith {
   const typed = SHAPE.map((name) => [toFlag(name), options.text(name)] as const);
   if (options.flag('zookeeper')) typed.push(['--zookeeper', '']);
   return Object.fromEntries(typed.flatMap(([flag, value]) => (value === undefined ? [] : [[flag, value]])));
 }
 
-async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
+async function upRestate(app: App, options: Options<'sandbox up'>): Promise<SandboxStatus> {
   const { upRestateSandbox } = await import('./restate/up.ts');
   const repository = options.text('repo');
   const nodes = options.count('servers', 1) ?? 3;
@@ -210,10 +226,10 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
     throw usageError(
       '--metadata-nodes applies only to Restate’s built-in store, and cannot be used with etcd.',
     );
-  for (const name of ['zones', 'durability', 'nodesetSize', 'minNodesetSize', 'repoMode'])
-    if (options.text(name) !== undefined)
-      throw usageError(`${toFlag(name)} applies only to native clusters.`);
-  if (options.flag('zookeeper')) throw usageError('--zookeeper applies only to native clusters.');
+  options.refuse(
+    ['zones', 'durability', 'nodesetSize', 'minNodesetSize', 'repoMode', 'zookeeper'],
+    'applies only to native clusters',
+  );
   return await upRestateSandbox(app, {
     dir: options.required('dir'),
     madeWith: madeWith(options),
@@ -226,7 +242,7 @@ async function upRestate(app: App, options: Options): Promise<SandboxStatus> {
   });
 }
 
-function parseS3(options: Options): Pick<UpRequest['policy'], 's3'> {
+function parseS3(options: Options<'sandbox up'>): Pick<UpRequest['policy'], 's3'> {
   const endpoint = options.text('repoEndpoint');
   const region = options.text('repoRegion');
   if (endpoint === undefined && region === undefined) return {};
@@ -238,7 +254,7 @@ function parseS3(options: Options): Pick<UpRequest['policy'], 's3'> {
   };
 }
 
-function parseRequest(options: Options): UpRequest {
+function parseRequest(options: Options<'sandbox up'>): UpRequest {
   const servers = options.count('servers', 1) ?? 5;
   const zones = options.count('zones', 1) ?? 1;
   if (zones > servers) throw usageError(`${zones} zones need at least as many servers, not ${servers}.`);
@@ -271,7 +287,7 @@ function parseRequest(options: Options): UpRequest {
 }
 
 /** `sandbox load`: appends entries and records the acknowledged ones. It stops cleanly when it is interrupted. */
-export const sandboxLoadCommand: Command<App> = async (app, _, options) => {
+export const sandboxLoadCommand: Command<App, 'sandbox load'> = async (app, _, options) => {
   const opened = await openSandbox(options.required('dir'));
   if (opened.state.restate !== undefined) {
     const { loadRestate } = await import('./restate/loadCommand.ts');

@@ -25,7 +25,7 @@ import {
   severalLogsText,
 } from './plan.ts';
 
-export function requireLogNames(names: readonly string[], options: Options): void {
+export function requireLogNames(names: readonly string[], options: Options<'seal' | 'reconfigure'>): void {
   const isAll = options.flag('all');
   if (isAll && names.length > 0) throw usageError('Specify either logs or --all, not both.');
   if (!isAll && names.length === 0) throw usageError('Specify one or more logs, or pass --all.');
@@ -51,7 +51,7 @@ export async function planForLogs<P extends LogPlan>(
     readonly kind: LogVerb<P>;
     readonly isAsRequested?: (last: Segment) => boolean;
   },
-  options: Options,
+  options: Options<'seal' | 'reconfigure'>,
   planOne: (cluster: Cluster, log: LogId, logs: readonly LogId[]) => Promise<P>,
 ): Promise<ExitCode> {
   const { names, kind, isAsRequested } = request;

@@ -5,7 +5,7 @@ import { admitKind, planAdmit } from './apply.ts';
 import { observeAdmit } from './observe.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
-export const admitCommand: Command<PlanApp> = async (app, [server = ''], options) => {
+export const admitCommand: Command<PlanApp, 'admit'> = async (app, [server = ''], options) => {
   const connection = await app.connect();
   const plan = planAdmit(await observeAdmit(connection.cluster, serverId(server)));
   return finishPlan(app, connection, { plan, kind: admitKind }, options);

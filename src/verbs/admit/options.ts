@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const admit: readonly CommandSpec<App>[] = [
+export const admit = [
   {
     path: 'admit',
     args: '<SERVER>',
@@ -9,7 +8,7 @@ export const admit: readonly CommandSpec<App>[] = [
     description:
       "A newly formatted store refuses all requests until it is admitted at the cluster's current generation. Admit each server of a new cluster, and each replaced disk. Without --apply, it only prints the plan.",
     examples: ['vlog-dr admit s1 --apply'],
-    options: [...PLAN_OPTIONS],
+    options: PLAN_OPTIONS,
     load: async () => (await import('./command.ts')).admitCommand,
   },
-];
+] as const;

@@ -18,7 +18,11 @@ const DEFAULT_INTERVAL_S = 5;
  * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing is
  * reachable.
  */
-export const assessCommand: Command<Cli & Files & Clusters & Endpoints> = async (app, _, options) => {
+export const assessCommand: Command<Cli & Files & Clusters & Endpoints, 'assess'> = async (
+  app,
+  _,
+  options,
+) => {
   const isWatch = options.flag('watch');
   const page = options.text('html');
   if (!isWatch && options.text('webhookFile') !== undefined)
@@ -53,7 +57,7 @@ export function assessAny(connection: AnyConnection): Promise<Assessment> {
 async function watch(
   app: Cli & Files & Clusters & Endpoints,
   connection: AnyConnection,
-  { intervalMs, options }: { readonly intervalMs: number; readonly options: Options },
+  { intervalMs, options }: { readonly intervalMs: number; readonly options: Options<'assess'> },
 ): Promise<never> {
   let seen: Watched | undefined;
   const troubles: string[] = [];

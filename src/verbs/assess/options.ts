@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const assess: readonly CommandSpec<App>[] = [
+export const assess = [
   {
     path: 'assess',
     summary: 'report what is wrong with the cluster, and what to do next',
@@ -17,4 +14,4 @@ export const assess: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).assessCommand,
   },
-];
+] as const;

@@ -27,18 +27,28 @@ const LOGS_AT_A_TIME = 16;
 
 /** The options that require `--follow`. */
 const OF_FOLLOW = [
-  ...['checkEvery', 'assessEvery', 'metricsPort', 'metricsHost', 'heartbeatUrl', 'webhookFile'],
-  ...['restorePoints', 'keepPoints', 'keepPointsFor'],
-  ...['verifyEvery', 'verifyBudget', 'testRestore', 'testRestoreCheck'],
-];
+  'checkEvery',
+  'assessEvery',
+  'metricsPort',
+  'metricsHost',
+  'heartbeatUrl',
+  'webhookFile',
+  'restorePoints',
+  'keepPoints',
+  'keepPointsFor',
+  'verifyEvery',
+  'verifyBudget',
+  'testRestore',
+  'testRestoreCheck',
+] as const;
 
 /**
  * `backup`: snapshots every chain and saves the configuration. `--data` also copies the entries. For `--follow`, see
  * `follow`.
  */
-export const backupCommand: Command<BackupApp> = async (app, _, options) => {
+export const backupCommand: Command<BackupApp, 'backup'> = async (app, _, options) => {
   const isFollow = options.flag('follow');
-  if (!isFollow && OF_FOLLOW.some((name) => options.text(name) !== undefined))
+  if (!isFollow && options.has(...OF_FOLLOW))
     throw usageError(
       'The options for checks, metrics, heartbeats, webhooks, test restores and regular restore points require --follow.',
     );
@@ -67,7 +77,7 @@ export const backupCommand: Command<BackupApp> = async (app, _, options) => {
 async function backupRegisters(
   app: BackupApp,
   connection: RestateConnection,
-  options: Options,
+  options: Options<'backup'>,
 ): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('--log does not apply to Restate, which keeps the chains of all logs in one register.');
@@ -120,7 +130,11 @@ function recordsText({
   ).join('\n');
 }
 
-async function backupChains(app: BackupApp, connection: Connection, options: Options): Promise<BackupResult> {
+async function backupChains(
+  app: BackupApp,
+  connection: Connection,
+  options: Options<'backup'>,
+): Promise<BackupResult> {
   const logs = options.texts('log').map(logId);
   const stage = app.reporter.stage('backing up the chains');
   // If a stale register were backed up as the newest, it would hide later versions from the next recovery.

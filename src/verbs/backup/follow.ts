@@ -40,7 +40,11 @@ export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
  * `backup --follow`: backs up every version of every log until it is told to stop, then finishes the current snapshot.
  * Exits with 0 if everything is backed up, and with 3 otherwise.
  */
-export async function follow(app: BackupApp, connection: AnyConnection, options: Options): Promise<ExitCode> {
+export async function follow(
+  app: BackupApp,
+  connection: AnyConnection,
+  options: Options<'backup'>,
+): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('--log cannot be combined with --follow, which backs up every log.');
   const checkOptions = await parseCheckOptions(connection, options);
@@ -81,7 +85,7 @@ interface Begun {
 }
 
 interface Asked {
-  readonly options: Options;
+  readonly options: Options<'backup'>;
   readonly emit: (event: FollowEvent) => void;
   readonly retention: FollowerRetention;
 }
@@ -194,7 +198,7 @@ function withRecords(
 function openRetention(
   { clock, reporter }: BackupApp,
   connection: AnyConnection,
-  options: Options,
+  options: Options<'backup'>,
 ): FollowerRetention {
   return new FollowerRetention(
     {
@@ -256,7 +260,7 @@ function createKeeper(
   );
 }
 
-function parseOptions(options: Options): FollowDeps['options'] {
+function parseOptions(options: Options<'backup'>): FollowDeps['options'] {
   const checkMs = options.duration('checkEvery', { bare: SECOND_MS });
   const assessMs = options.duration('assessEvery', { bare: SECOND_MS, least: 0 });
   return {
@@ -269,7 +273,7 @@ function parseOptions(options: Options): FollowDeps['options'] {
 
 async function serveMetrics(
   app: BackupApp,
-  options: Options,
+  options: Options<'backup'>,
   status: () => FollowStatus,
 ): Promise<string | null> {
   const port = options.count('metricsPort');

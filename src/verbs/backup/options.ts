@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const backup: readonly CommandSpec<App>[] = [
+export const backup = [
   {
     path: 'backup',
     summary: 'save every chain to the repository, once or continuously',
@@ -46,4 +43,4 @@ export const backup: readonly CommandSpec<App>[] = [
     endsItself: true,
     load: async () => (await import('./command.ts')).backupCommand,
   },
-];
+] as const;

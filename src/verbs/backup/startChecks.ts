@@ -34,7 +34,10 @@ const MIB = 1024 * 1024;
 const BUDGET_MIB = 256;
 
 /** Rejects wrong options, and a machine that cannot run the test, before the follower writes anything. */
-export async function parseCheckOptions(connection: AnyConnection, options: Options): Promise<CheckOptions> {
+export async function parseCheckOptions(
+  connection: AnyConnection,
+  options: Options<'backup'>,
+): Promise<CheckOptions> {
   const testEveryMs = options.duration('testRestore');
   const checkCommand = options.parsed(
     'testRestoreCheck',

@@ -18,7 +18,7 @@ import { readStoredRetention, retentionText } from './retention.ts';
 import { findSources, sourcesText } from './sources.ts';
 
 /** `backups list`: lists every snapshot of this cluster in the repository. */
-export const backupsListCommand: Command<Cli & Clusters> = async (app, _, options) => {
+export const backupsListCommand: Command<Cli & Clusters, 'backups list'> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await listRestate(app, connection);

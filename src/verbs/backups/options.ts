@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const backups: readonly CommandSpec<App>[] = [
+export const backups = [
   {
     path: 'backups list',
     summary: "list this cluster's snapshots",
@@ -71,4 +68,4 @@ export const backups: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./prune.ts')).backupsPruneCommand,
   },
-];
+] as const;

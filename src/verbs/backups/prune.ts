@@ -24,7 +24,7 @@ const DAY_MS = 86_400_000;
 const AT_A_TIME = 8;
 
 /** `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists them. */
-export const backupsPruneCommand: Command<Cli & Clusters> = async (app, _, options) => {
+export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
   const deps = backupDeps(connection);

@@ -23,7 +23,7 @@ import { choosePruneRetention, countedFromText } from './retention.ts';
 export async function pruneRestate(
   app: Cli,
   connection: RestateConnection,
-  options: Options,
+  options: Options<'backups prune'>,
 ): Promise<ExitCode> {
   const deps = setBackupDeps(connection);
   const { repository } = deps.backups;

@@ -61,7 +61,7 @@ export function archiveText(
 export async function verifyRestate(
   app: Cli,
   connection: RestateConnection,
-  options: Options,
+  options: Options<'backups verify'>,
 ): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('On Restate, all logs are verified together. Omit --log.');

@@ -35,7 +35,7 @@ export async function readStoredRetention(repository: Repository, cluster: strin
 export async function choosePruneRetention(
   { repository, reporter }: { readonly repository: Repository; readonly reporter: Pick<Reporter, 'warn'> },
   cluster: string,
-  options: Options,
+  options: Options<'backups prune'>,
 ): Promise<PruneRetention> {
   const keep = options.count('keep', 1);
   const keepMs = options.duration('olderThan', { bare: DAY_MS, least: 0 });

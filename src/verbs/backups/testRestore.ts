@@ -27,7 +27,11 @@ import { testRestate } from './testRestate.ts';
  * with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the live cluster
  * contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
  */
-export const backupsTestRestoreCommand: Command<TestApp> = async (app, ids, options) => {
+export const backupsTestRestoreCommand: Command<TestApp, 'backups test-restore'> = async (
+  app,
+  ids,
+  options,
+) => {
   const check = options.parsed('check', 'a shell command', (text) => text.trim() || undefined);
   const request = { ids, point: options.text('point'), check, isRecorded: options.flag('record') };
   if (request.isRecorded && (ids.length > 0 || (request.point ?? 'latest') !== 'latest'))

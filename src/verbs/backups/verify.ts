@@ -30,7 +30,7 @@ const MOST_ROWS = 20;
  * `backups verify`: checks the digests, the links between versions and missing versions, and compares the newest
  * snapshot with the register. With `--data`, it also checks the backed-up entries.
  */
-export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, options) => {
+export const backupsVerifyCommand: Command<Cli & Clusters, 'backups verify'> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
@@ -51,7 +51,7 @@ export const backupsVerifyCommand: Command<Cli & Clusters> = async (app, _, opti
   return ok ? EXIT.done : EXIT.attention;
 };
 
-function verdictText(app: Cli, result: BackupsVerifyResult, options: Options): string {
+function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'backups verify'>): string {
   if (result.logs.length === 0)
     return `${result.repository} holds no snapshot of this cluster. Run \`vlog-dr backup\` to back up every log.`;
   const stateOf = ({ problems, newest }: LogVerdict) => {

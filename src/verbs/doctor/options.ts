@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const doctor: readonly CommandSpec<App>[] = [
+export const doctor = [
   {
     path: 'doctor',
     summary: 'check the configuration, reachability, credentials, clocks and versions',
@@ -10,4 +7,4 @@ export const doctor: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr doctor'],
     load: async () => (await import('./command.ts')).doctorCommand,
   },
-];
+] as const;

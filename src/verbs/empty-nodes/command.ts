@@ -6,7 +6,7 @@ import { emptyNodesKind, planEmptyNodes } from './apply.ts';
 import { observeForEmptying } from './observe.ts';
 
 /** `empty-nodes`: prepares Restate nodes that hold data for a restore from the repository. */
-export const emptyNodesCommand: Command<PlanApp> = async (app, _, options) => {
+export const emptyNodesCommand: Command<PlanApp, 'empty-nodes'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine !== 'restate')
     throw usageError(

@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const emptyNodes: readonly CommandSpec<App>[] = [
+export const emptyNodes = [
   {
     path: 'empty-nodes',
     summary: 'move the data of Restate nodes aside, so that a restore can use them',
@@ -14,4 +13,4 @@ export const emptyNodes: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).emptyNodesCommand,
   },
-];
+] as const;

@@ -12,7 +12,7 @@ import { fenceKind, planFence } from './apply.ts';
 import type { FencePlan } from './plan.ts';
 
 /** `fence`: moves servers that returned after a recovery to its generation, before any client can use them. */
-export const fenceCommand: Command<PlanApp> = async (app, _, options) => {
+export const fenceCommand: Command<PlanApp, 'fence'> = async (app, _, options) => {
   const connection = await app.connect();
   if (!options.flag('watch')) {
     const plan = await planNow(connection);

@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const fence: readonly CommandSpec<App>[] = [
+export const fence = [
   {
     path: 'fence',
     summary: 'move returning servers to the current generation',
@@ -16,4 +15,4 @@ export const fence: readonly CommandSpec<App>[] = [
     endsItself: true,
     load: async () => (await import('./command.ts')).fenceCommand,
   },
-];
+] as const;

@@ -14,11 +14,12 @@ import { forceNewClusterKind, planForceNewCluster } from './apply.ts';
 import { observeRemains, type Remains } from './observe.ts';
 
 /** `force-new-cluster`: replaces a MetaStore that has lost its majority, using a survivor and the loglets. */
-export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
+export const forceNewClusterCommand: Command<PlanApp, 'force-new-cluster'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return forceRestate(app, connection, options);
   const { cluster, config } = connection;
-  const evidence = evidenceFrom(app, options);
+  const rebuild = options.forCommand('rebuild-metastore');
+  const evidence = evidenceFrom(app, rebuild);
   const [{ extra }, admin] = await Promise.all([
     openEvidence(app, connection, evidence),
     app.openMetaStoreAdmin(config),
@@ -40,7 +41,7 @@ export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options):
     growTo,
     ...(config.tolerate && { tolerance: config.tolerate }),
     recoveryId: recoveryId(app.random.ulid()),
-    consent: consentFrom(options, logsIn(remains.observation)),
+    consent: consentFrom(rebuild, logsIn(remains.observation)),
   });
   return finishPlan(app, connection, { plan, evidence, kind: forceNewClusterKind }, options);
 };
@@ -53,19 +54,15 @@ export const forceNewClusterCommand: Command<PlanApp> = async (app, _, options):
 async function forceRestate(
   app: PlanApp,
   connection: RestateConnection,
-  options: Options,
+  options: Options<'force-new-cluster'>,
 ): Promise<ExitCode> {
   const command = 'force-new-cluster';
+  const rebuild = options.forCommand('rebuild-metastore');
   const admin = await app.openRegisterStoreAdmin(connection.config);
   if (admin === undefined) {
-    for (const [name, flag] of [
-      ['dataDir', '--data-dir'],
-      ['snapshot', '--snapshot'],
-      ['growTo', '--grow-to'],
-    ] as const)
-      if (options.texts(name).length > 0)
-        throw usageError(`${flag} applies only to etcd. This cluster keeps its metadata in its own nodes.`);
-    return await rebuildRegisters(app, connection, options, { command });
+    const problem = 'applies only to etcd. This cluster keeps its metadata in its own nodes';
+    options.refuse(['dataDir', 'snapshot', 'growTo'], problem);
+    return await rebuildRegisters(app, connection, rebuild, { command });
   }
   const growTo = wantedMembers(options, admin);
   const stage = app.reporter.stage('inspecting copies of the surviving etcd data');
@@ -73,11 +70,11 @@ async function forceRestate(
   stage.done(foundText(remains));
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
   const newEtcd = planNewEtcd(remains, { growTo, token });
-  return await rebuildRegisters(app, connection, options, { command, remains, newEtcd });
+  return await rebuildRegisters(app, connection, rebuild, { command, remains, newEtcd });
 }
 
-function survivorsIn(app: PlanApp, options: Options): SurvivorSource[] {
-  const named = (origin: SurvivorSource['origin'], option: string) =>
+function survivorsIn(app: PlanApp, options: Options<'force-new-cluster'>): SurvivorSource[] {
+  const named = (origin: SurvivorSource['origin'], option: 'dataDir' | 'snapshot') =>
     options.texts(option).map((path): SurvivorSource => ({ origin, name: app.absolute(path) }));
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];
 }
@@ -86,7 +83,7 @@ function survivorsIn(app: PlanApp, options: Options): SurvivorSource[] {
 const SIZES = ['1', '3', '5', '7'] as const;
 
 function wantedMembers(
-  options: Options,
+  options: Options<'force-new-cluster'>,
   { kind, members }: Pick<MetaStoreAdmin, 'kind' | 'members'>,
 ): number {
   const wanted = options.oneOf('growTo', SIZES);

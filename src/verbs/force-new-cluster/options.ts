@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const forceNewCluster: readonly CommandSpec<App>[] = [
+export const forceNewCluster = [
   {
     path: 'force-new-cluster',
     summary: 'replace a MetaStore that has permanently lost its majority',
@@ -37,4 +36,4 @@ export const forceNewCluster: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).forceNewClusterCommand,
   },
-];
+] as const;

@@ -7,7 +7,7 @@ import { initFromServer, initNew } from './native.ts';
 import { initRestate } from './restate.ts';
 
 /** `init`: writes a configuration file. It never overwrites one. */
-export const initCommand: Command<Cli & Files & Endpoints> = async (app, _, options) => {
+export const initCommand: Command<Cli & Files & Endpoints, 'init'> = async (app, _, options) => {
   const driver = options.oneOf('driver', ['native', 'restate']);
   const [isNew, isRecovery] = [options.flag('new'), options.text('fromRepository') !== undefined];
   if (options.text('kubernetes') !== undefined) {

@@ -1,4 +1,5 @@
 import type { Cli } from '../../cli/app.ts';
+import type { OptionName } from '../../cli/declarations.ts';
 import { type Options, toFlag, usageError } from '../../cli/options.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
 
@@ -11,27 +12,28 @@ const DIALLED_RESTATE = ['restate', 'recover restate'] as const;
 const RESTATE = [...DIALLED_RESTATE, 'kubernetes'] as const;
 
 /** The modes in which each flag has an effect, and why it has none in the others. Unlisted flags apply to every mode. */
-const APPLIES: Readonly<Record<string, readonly [modes: readonly InitMode[], otherwise: string]>> = {
-  address: [
+const APPLIES: readonly (readonly [OptionName<'init'>, modes: readonly InitMode[], otherwise: string])[] = [
+  [
+    'address',
     ['native', ...DIALLED_RESTATE],
     'cannot be combined with --new or --kubernetes, or with --from-repository for a native cluster',
   ],
-  etcd: [RESTATE, 'applies only to Restate; use --metastore'],
-  kubeContext: [['kubernetes'], 'requires --kubernetes'],
-  server: [NATIVE, 'applies only to native clusters'],
-  metastore: [NATIVE, 'applies only to native clusters; use --etcd'],
-  tokenFile: [NATIVE, 'applies only to native clusters'],
-  location: [['new', 'recover native'], 'requires --new, or --from-repository for a native cluster'],
-  caFile: [[...NATIVE, ...DIALLED_RESTATE], 'cannot be combined with --kubernetes'],
-  certFile: [DIALLED_RESTATE, 'applies only to --driver restate'],
-  keyFile: [DIALLED_RESTATE, 'applies only to --driver restate'],
-  dial: [DIALLED_RESTATE, 'applies only to --driver restate'],
-  partitionSnapshots: [RESTATE, 'applies only to Restate'],
-  repository: [['native', 'new', 'restate', 'kubernetes'], 'cannot be combined with --from-repository'],
-  clusterId: [RECOVER, 'requires --from-repository'],
-  repoKey: [RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
-  repoIdentity: [RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
-};
+  ['etcd', RESTATE, 'applies only to Restate; use --metastore'],
+  ['kubeContext', ['kubernetes'], 'requires --kubernetes'],
+  ['server', NATIVE, 'applies only to native clusters'],
+  ['metastore', NATIVE, 'applies only to native clusters; use --etcd'],
+  ['tokenFile', NATIVE, 'applies only to native clusters'],
+  ['location', ['new', 'recover native'], 'requires --new, or --from-repository for a native cluster'],
+  ['caFile', [...NATIVE, ...DIALLED_RESTATE], 'cannot be combined with --kubernetes'],
+  ['certFile', DIALLED_RESTATE, 'applies only to --driver restate'],
+  ['keyFile', DIALLED_RESTATE, 'applies only to --driver restate'],
+  ['dial', DIALLED_RESTATE, 'applies only to --driver restate'],
+  ['partitionSnapshots', RESTATE, 'applies only to Restate'],
+  ['repository', ['native', 'new', 'restate', 'kubernetes'], 'cannot be combined with --from-repository'],
+  ['clusterId', RECOVER, 'requires --from-repository'],
+  ['repoKey', RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
+  ['repoIdentity', RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
+];
 
 /** The modes in which earlier releases accepted a flag and ignored it. Scripts that pass it there must keep working. */
 function wasIgnored(name: string, mode: InitMode): boolean {
@@ -41,16 +43,20 @@ function wasIgnored(name: string, mode: InitMode): boolean {
 }
 
 /** Refuses or warns of every flag that has no effect in this mode, so that no flag is dropped silently. */
-export function reportUnusedFlags({ reporter }: Cli, options: Options, mode: InitMode): void {
-  for (const [name, [modes, otherwise]] of Object.entries(APPLIES)) {
-    if (options.texts(name).length === 0 || modes.includes(mode)) continue;
+export function reportUnusedFlags({ reporter }: Cli, options: Options<'init'>, mode: InitMode): void {
+  for (const [name, modes, otherwise] of APPLIES) {
+    if (!options.has(name) || modes.includes(mode)) continue;
     if (!wasIgnored(name, mode)) throw usageError(`${toFlag(name)} ${otherwise}.`);
     reporter.warn(`${toFlag(name)} has no effect: it ${otherwise}.`);
   }
 }
 
 /** Scripts pass some global flags to every command, so those that `init` cannot use are reported but not refused. */
-export function warnOfIgnoredFlags({ reporter }: Cli, options: Options, driver: 'native' | 'restate'): void {
+export function warnOfIgnoredFlags(
+  { reporter }: Cli,
+  options: Options<'init'>,
+  driver: 'native' | 'restate',
+): void {
   if (options.text('config') !== undefined && options.text('out') !== undefined)
     reporter.warn('--config has no effect, because --out names the file to write.');
   if (options.text('cluster') !== undefined)
@@ -60,7 +66,11 @@ export function warnOfIgnoredFlags({ reporter }: Cli, options: Options, driver: 
 }
 
 /** Parses a repeatable option of the form `ID=VALUE`. */
-export function parseByServer(options: Options, name: string, form: string): Map<ServerId, string> {
+export function parseByServer(
+  options: Options<'init'>,
+  name: 'server' | 'location',
+  form: string,
+): Map<ServerId, string> {
   const values = new Map<ServerId, string>();
   for (const text of options.texts(name)) {
     const [, id, value] = /^([^=]+)=(.+)$/.exec(text) ?? [];

@@ -18,7 +18,7 @@ import { completeConfig, outputFile } from './write.ts';
 /** `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags to it. */
 export async function initFromRepository(
   app: Cli & Files & Endpoints,
-  options: Options,
+  options: Options<'init'>,
   driver: Driver | undefined,
 ): Promise<ExitCode> {
   const file = outputFile(app, options);
@@ -66,7 +66,11 @@ function describeResult(config: AnyConfig, { cluster: { saved } }: Found, isNew:
 }
 
 /** Earlier releases saved no configuration for Restate, but the backed-up registers name the nodes. */
-async function draftFromBackup(app: Cli, options: Options, { cluster, access }: Found): Promise<string> {
+async function draftFromBackup(
+  app: Cli,
+  options: Options<'init'>,
+  { cluster, access }: Found,
+): Promise<string> {
   if (cluster.nodes === undefined)
     throw new DrError('E_CONFIG', {
       message: `${access.url} holds no readable configuration for cluster ${cluster.id}. No file was written.`,

@@ -15,7 +15,10 @@ import { writeConfig } from './write.ts';
 type Answer = Extract<NodeEvidence['answer'], { kind: 'answered' }>;
 
 /** `init --kubernetes`: discovers a Restate cluster's pods and volumes, and queries its nodes through port-forwards. */
-export async function initKubernetes(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
+export async function initKubernetes(
+  app: Cli & Files & Endpoints,
+  options: Options<'init'>,
+): Promise<ExitCode> {
   const [, namespace, statefulSet] =
     /^([a-z0-9][a-z0-9-]*)(?:\/([a-z0-9.-]+))?$/.exec(options.text('kubernetes') ?? '') ?? [];
   if (namespace === undefined) throw usageError('--kubernetes expects NAMESPACE or NAMESPACE/STATEFULSET.');
@@ -74,7 +77,7 @@ function requireOneCluster(namespace: string, observed: readonly NodeEvidence[])
 
 async function findMetaStore(
   app: Cli,
-  options: Options,
+  options: Options<'init'>,
   answers: readonly Answer[],
   settings: readonly NodeSettings[],
 ): Promise<RestateConfigInput['metaStore']> {

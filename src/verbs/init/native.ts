@@ -15,7 +15,7 @@ const DEFAULT_LOCATION = 'local/z1/r1';
 const UNKNOWN_LOCATION = 'unknown/unknown/unknown';
 
 /** `init --new`: describes a cluster whose servers have not been started yet, under a new cluster id. */
-export async function initNew(app: Cli & Files, options: Options): Promise<ExitCode> {
+export async function initNew(app: Cli & Files, options: Options<'init'>): Promise<ExitCode> {
   const urls = parseByServer(options, 'server', 'URL');
   const locations = parseByServer(options, 'location', 'REGION/ZONE/RACK');
   if (urls.size === 0) throw usageError('--new needs --server ID=URL for each LogServer.');
@@ -38,7 +38,10 @@ export async function initNew(app: Cli & Files, options: Options): Promise<ExitC
 }
 
 /** `init --address`: asks one LogServer for the cluster's id and members. */
-export async function initFromServer(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
+export async function initFromServer(
+  app: Cli & Files & Endpoints,
+  options: Options<'init'>,
+): Promise<ExitCode> {
   const urls = parseByServer(options, 'server', 'URL');
   const address = await optionOrAnswer(app, options, {
     name: 'address',
@@ -81,7 +84,7 @@ interface WrittenConfig {
 /** Asks for the MetaStore and the name if no flag gives them, and writes the file only if it is a valid configuration. */
 async function describeCluster(
   app: Cli & Files,
-  options: Options,
+  options: Options<'init'>,
   id: string,
   logServers: readonly DraftServer[],
 ): Promise<WrittenConfig> {
@@ -111,9 +114,9 @@ export function readMetaStore(address: string): NonNullable<ReturnType<typeof pa
   );
 }
 
-function listCredentials(app: Files, options: Options): DraftCredentials {
+function listCredentials(app: Files, options: Options<'init'>): DraftCredentials {
   return Object.fromEntries(
-    ['tokenFile', 'caFile'].flatMap((name) =>
+    (['tokenFile', 'caFile'] as const).flatMap((name) =>
       options.texts(name).map((given) => [name, pathInConfig(app, options, given)]),
     ),
   );

@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const init: readonly CommandSpec<App>[] = [
+export const init = [
   {
     path: 'init',
     summary: 'write a configuration file',
@@ -61,4 +58,4 @@ export const init: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).initCommand,
   },
-];
+] as const;

@@ -13,7 +13,7 @@ import { outputFile, pathInConfig } from './write.ts';
 /** Lists the changes that make a saved configuration work on this machine. `access` is how it reached the repository. */
 export async function listOverrides(
   app: Cli & Files,
-  options: Options,
+  options: Options<'init'>,
   saved: AnyConfig,
   access: RepositoryConfig,
 ): Promise<ConfigEdit[]> {
@@ -42,7 +42,7 @@ function overrideLocation(saved: AnyConfig, { url, endpoint }: RepositoryConfig)
 
 async function overrideKeys(
   app: Cli & Files,
-  options: Options,
+  options: Options<'init'>,
   { repository }: AnyConfig,
   { keys }: RepositoryConfig,
 ): Promise<ConfigEdit[]> {
@@ -74,8 +74,8 @@ async function overrideKeys(
   );
 }
 
-function overrideNative(app: Cli & Files, options: Options, { logServers }: Config): ConfigEdit[] {
-  const ofServers = (name: string, form: string, key: string): ConfigEdit[] =>
+function overrideNative(app: Cli & Files, options: Options<'init'>, { logServers }: Config): ConfigEdit[] {
+  const ofServers = (name: 'server' | 'location', form: string, key: string): ConfigEdit[] =>
     [...parseByServer(options, name, form)].flatMap(([id, value]) => {
       const index = logServers.findIndex((server) => server.id === id);
       if (index >= 0) return [[['logServers', index, key], value] as const];
@@ -89,13 +89,17 @@ function overrideNative(app: Cli & Files, options: Options, { logServers }: Conf
     ...options
       .texts('metastore')
       .map((text): ConfigEdit => [['metaStore'], draftMetaStore(readMetaStore(text))]),
-    ...['tokenFile', 'caFile'].flatMap((name) =>
+    ...(['tokenFile', 'caFile'] as const).flatMap((name) =>
       options.texts(name).map((given): ConfigEdit => [[name], pathInConfig(app, options, given)]),
     ),
   ];
 }
 
-function overrideRestate(app: Files, options: Options, { nodes, metaStore }: RestateConfig): ConfigEdit[] {
+function overrideRestate(
+  app: Files,
+  options: Options<'init'>,
+  { nodes, metaStore }: RestateConfig,
+): ConfigEdit[] {
   const addresses = options
     .text('address')
     ?.split(',')

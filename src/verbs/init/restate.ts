@@ -16,7 +16,7 @@ import { writeConfig } from './write.ts';
  * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from the
  * operator.
  */
-export async function initRestate(app: Cli & Files & Endpoints, options: Options): Promise<ExitCode> {
+export async function initRestate(app: Cli & Files & Endpoints, options: Options<'init'>): Promise<ExitCode> {
   const message = 'Fabric address of any node (http://HOST:5122):';
   const address = parseAddress(await optionOrAnswer(app, options, { name: 'address', message }), '--address');
   const tls = readTlsFiles(app, options);

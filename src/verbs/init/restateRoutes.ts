@@ -15,7 +15,7 @@ export function parseAddress(text: string, flag: string): string {
   throw usageError(`${flag} takes ${ADDRESS_FORMS}.`);
 }
 
-export function parseRoutes(options: Options): Route['dial'] {
+export function parseRoutes(options: Options<'init'>): Route['dial'] {
   return Object.fromEntries(
     options.texts('dial').map((text) => {
       const [, advertised, dialled] = /^([^=]+)=(.+)$/.exec(text) ?? [];
@@ -25,11 +25,11 @@ export function parseRoutes(options: Options): Route['dial'] {
   );
 }
 
-export function readTlsFiles(app: Files, options: Options): Route['tls'] {
+export function readTlsFiles(app: Files, options: Options<'init'>): Route['tls'] {
   if ((options.text('certFile') === undefined) !== (options.text('keyFile') === undefined))
     throw usageError('--cert-file and --key-file must be given together.');
   return Object.fromEntries(
-    ['caFile', 'certFile', 'keyFile'].flatMap((name) =>
+    (['caFile', 'certFile', 'keyFile'] as const).flatMap((name) =>
       options.texts(name).map((file) => [name, app.absolute(file)]),
     ),
   );

@@ -39,7 +39,7 @@ export interface Found {
 /** Opens the repository of `--from-repository`, and selects the cluster to recover. */
 export async function findStoredCluster(
   app: Cli & Files & Endpoints,
-  options: Options,
+  options: Options<'init'>,
   driver: Driver | undefined,
 ): Promise<Found> {
   const access = await resolveRepository(app, options);
@@ -61,14 +61,18 @@ export async function findStoredCluster(
 }
 
 /** Earlier releases ignored `--name`, so a name that matches no cluster is not an error. */
-function selectName({ reporter }: Cli, options: Options, all: readonly StoredCluster[]): string | undefined {
+function selectName(
+  { reporter }: Cli,
+  options: Options<'init'>,
+  all: readonly StoredCluster[],
+): string | undefined {
   const name = options.text('name');
   if (name === undefined || all.some((cluster) => cluster.name === name)) return name;
   reporter.warn(`--name has no effect, because the repository holds no cluster named ${name}.`);
   return undefined;
 }
 
-async function resolveRepository(app: Files, options: Options): Promise<RepositoryConfig> {
+async function resolveRepository(app: Files, options: Options<'init'>): Promise<RepositoryConfig> {
   const endpoint = options.text('repoEndpoint');
   const key = options.text('repoKey');
   const trusted =

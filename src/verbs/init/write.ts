@@ -6,12 +6,12 @@ import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
 
-export function outputFile(app: Files, options: Options): string {
+export function outputFile(app: Files, options: Options<'init'>): string {
   return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');
 }
 
 /** Files next to the configuration get relative paths, so that the directory can be copied to other machines. */
-export function pathInConfig(app: Files, options: Options, given: string): string {
+export function pathInConfig(app: Files, options: Options<'init'>, given: string): string {
   const directory = outputFile(app, options).replace(/[^/]*$/, '');
   const path = app.absolute(given);
   return path.startsWith(directory) ? path.slice(directory.length) : path;
@@ -20,13 +20,13 @@ export function pathInConfig(app: Files, options: Options, given: string): strin
 /** Adds the settings that flags give in every mode. Throws `E_CONFIG` if the next command would reject the result. */
 export function completeConfig(
   app: Cli & Files,
-  options: Options,
+  options: Options<'init'>,
   draft: string,
 ): { readonly text: string; readonly config: AnyConfig } {
   const file = outputFile(app, options);
   const { driver, repository } = parseConfigText(draft, file);
   warnOfIgnoredFlags(app, options, driver);
-  const path = (name: string): string | undefined =>
+  const path = (name: 'stateDir' | 'chainCache') =>
     options.texts(name).map((given) => pathInConfig(app, options, given))[0];
   const store = omitUndefined({ endpoint: options.text('repoEndpoint'), region: options.text('repoRegion') });
   const snapshots = options.text('partitionSnapshots');
@@ -51,7 +51,11 @@ export function completeConfig(
 }
 
 /** Writes a new configuration file, and returns its path. */
-export async function writeConfig(app: Cli & Files, options: Options, draft: string): Promise<string> {
+export async function writeConfig(
+  app: Cli & Files,
+  options: Options<'init'>,
+  draft: string,
+): Promise<string> {
   const file = outputFile(app, options);
   await app.writeNewText(file, completeConfig(app, options, draft).text);
   return file;

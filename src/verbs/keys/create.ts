@@ -18,7 +18,7 @@ export const keyMadeSchema = z.object({
  * `keys create`: creates a cluster's first key. It only writes the key file, because the configuration decides which
  * keys are trusted.
  */
-export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
+export const keysCreateCommand: Command<Cli & Files & Clusters, 'keys create'> = async (app, _, options) => {
   if (options.flag('encryption')) return createIdentity(app, options);
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
@@ -39,7 +39,7 @@ export const keysCreateCommand: Command<Cli & Files & Clusters> = async (app, _,
 };
 
 /** `keys rotate`: creates the next key. Every reader must trust it before any machine signs with it. */
-export const keysRotateCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
+export const keysRotateCommand: Command<Cli & Files & Clusters, 'keys rotate'> = async (app, _, options) => {
   if (options.flag('encryption')) return rotateIdentity(app, options);
   const config = await app.anyConfig();
   const trusted = config.repository?.keys?.trusted;
@@ -61,7 +61,10 @@ export const keysRotateCommand: Command<Cli & Files & Clusters> = async (app, _,
   return EXIT.done;
 };
 
-async function createIdentity(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
+async function createIdentity(
+  app: Cli & Files & Clusters,
+  options: Options<'keys create' | 'keys rotate'>,
+): Promise<ExitCode> {
   const config = await app.anyConfig();
   const keys = config.repository?.keys;
   if (keys === undefined)
@@ -87,7 +90,10 @@ async function createIdentity(app: Cli & Files & Clusters, options: Options): Pr
 }
 
 /** An identity file can hold several identities, so older backups stay readable after a rotation. */
-async function rotateIdentity(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
+async function rotateIdentity(
+  app: Cli & Files & Clusters,
+  options: Options<'keys create' | 'keys rotate'>,
+): Promise<ExitCode> {
   const config = await app.anyConfig();
   const { identity, recipients } = config.repository?.keys ?? {};
   if (identity === undefined || recipients === undefined)
@@ -116,14 +122,22 @@ interface Made {
   readonly configured: string;
 }
 
-async function makeKey(app: Cli & Files & Clusters, config: AnyConfig, options: Options): Promise<Made> {
+async function makeKey(
+  app: Cli & Files & Clusters,
+  config: AnyConfig,
+  options: Options<'keys create' | 'keys rotate'>,
+): Promise<Made> {
   const { key, pem } = PrivateKey.generate();
   const id = key.text.slice('ed25519:'.length, 'ed25519:'.length + 8);
   return { key: key.text, ...(await writeSecret(app, config, options, [`repository-key-${id}.pem`, pem])) };
 }
 
 /** Writes the same file format as `age-keygen`. */
-async function makeIdentity(app: Cli & Files & Clusters, config: AnyConfig, options: Options): Promise<Made> {
+async function makeIdentity(
+  app: Cli & Files & Clusters,
+  config: AnyConfig,
+  options: Options<'keys create' | 'keys rotate'>,
+): Promise<Made> {
   const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
   const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
   const text = `# public key: ${recipient}\n${identity}\n`;
@@ -134,7 +148,7 @@ async function makeIdentity(app: Cli & Files & Clusters, config: AnyConfig, opti
 async function writeSecret(
   app: Cli & Files & Clusters,
   config: AnyConfig,
-  options: Options,
+  options: Options<'keys create' | 'keys rotate'>,
   [name, text]: readonly [name: string, text: string],
 ): Promise<Omit<Made, 'key'>> {
   const directory = app.absolute(config.file).replace(/[^/]*$/, '');

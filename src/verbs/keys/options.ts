@@ -1,13 +1,10 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
 const OUT = ['--out <FILE>', 'the file for the private key (default: next to the configuration)'] as const;
 const ENCRYPTION = [
   '--encryption',
   'create an `age` identity for encryption instead of a signing key',
 ] as const;
 
-export const keys: readonly CommandSpec<App>[] = [
+export const keys = [
   {
     path: 'keys create',
     summary: "create the key that signs or encrypts this cluster's backups",
@@ -47,4 +44,4 @@ export const keys: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./revoke.ts')).keysRevokeCommand,
   },
-];
+] as const;

@@ -45,7 +45,7 @@ const UNSIGNED = 'unsigned';
  * object stays valid. Once a reader stops trusting the old key, it rejects anything else signed with that key, whatever
  * date the object bears.
  */
-export const keysRevokeCommand: Command<Cli & Clusters & Endpoints> = async (
+export const keysRevokeCommand: Command<Cli & Clusters & Endpoints, 'keys revoke'> = async (
   app,
   [revoked = ''],
   options,
@@ -93,7 +93,7 @@ function assertRevocable({ keys }: Signers, revoked: string): void {
     );
 }
 
-function storedBefore({ clock, reporter }: Cli, options: Options): number | undefined {
+function storedBefore({ clock, reporter }: Cli, options: Options<'keys revoke'>): number | undefined {
   return options.parsed('storedBefore', MOMENT_FORMS, (text) => {
     // This flag also accepts every date that JavaScript can parse.
     const moment = parseMoment(text) ?? { at: Date.parse(text) };

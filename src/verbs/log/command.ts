@@ -27,7 +27,7 @@ import { LinePrinter } from './printLines.ts';
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output of `log
  * export`.
  */
-export const logAppendCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+export const logAppendCommand: Command<PlanApp, 'log append'> = async (app, [name = ''], options) => {
   if (app.stdin.isTerminal)
     throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
   const log = openLog(await app.connect(), parseLogId(name));
@@ -69,7 +69,7 @@ const JSON_LIMIT = 10_000;
  * `log read LOG`: prints one payload per line, or one document with `--json`. Exits with 5 if the log may have more
  * entries than can be read now.
  */
-export const logReadCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = ''], options) => {
   const log = openLog(await app.connect(), parseLogId(name));
   const from = options.position('from') ?? (await log.chain()).trimPoint;
   const to = options.position('to');
@@ -133,7 +133,7 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
  * `log trim LOG --to P`: permanently deletes all entries below a position. Without `--apply` it only reports what it
  * would delete.
  */
-export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+export const logTrimCommand: Command<PlanApp, 'log trim'> = async (app, [name = ''], options) => {
   const trimPoint = options.position('to');
   if (trimPoint === undefined) throw usageError('--to is required.');
   const connection = await app.connect();
@@ -167,7 +167,7 @@ export const logTrimCommand: Command<PlanApp> = async (app, [name = ''], options
 };
 
 /** `log export LOG --loglet ID`: writes the entries of a loglet that the log does not serve, as JSON lines. */
-export const logExportCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const request = { logId, logletId: logletId(options.required('loglet')) };
   const { cluster } = await app.connect();
@@ -191,7 +191,7 @@ export const logExportCommand: Command<PlanApp> = async (app, [name = ''], optio
 };
 
 /** `log dismiss LOG`: records that the entries of loglets outside the chain have been dealt with. */
-export const logDismissCommand: Command<PlanApp> = async (app, [name = ''], options) => {
+export const logDismissCommand: Command<PlanApp, 'log dismiss'> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const connection = await app.connect();
   const id = options.text('loglet');

@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const log: readonly CommandSpec<App>[] = [
+export const log = [
   {
     path: 'log create',
     args: '<LOG>',
@@ -85,4 +84,4 @@ export const log: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).logTrimCommand,
   },
-];
+] as const;

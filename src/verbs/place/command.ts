@@ -47,7 +47,7 @@ import { findVoters } from './voters.ts';
  * `place`: reports which losses the cluster survives with its current placement. Exits with 0 if it survives all losses
  * given by `--lose` and `tolerate`, and with 3 otherwise.
  */
-export const placeCommand: Command<Cli & Clusters> = async (app, _, options) => {
+export const placeCommand: Command<Cli & Clusters, 'place'> = async (app, _, options) => {
   const { cluster, config } = await app.connect();
   const { configured, voters, problems: uncounted } = await findVoters(config, cluster.metaStore);
   const locations = [...config.logServers, ...configured].flatMap(({ location }) => location ?? []);
@@ -127,7 +127,7 @@ async function fromSnapshots({ snapshots }: Cluster): Promise<KnownChain[]> {
 }
 
 /** Parses `--lose zone=eu/a,eu/b --lose server=s1`. All the losses happen at the same time. */
-function lossesIn(options: Options, placed: readonly Placed[]): Loss[] {
+function lossesIn(options: Options<'place'>, placed: readonly Placed[]): Loss[] {
   const names = new Map<Level, string[]>();
   for (const text of options.texts('lose')) {
     const [kind = '', list = ''] = text.split(/=(.*)/s);

@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const place: readonly CommandSpec<App>[] = [
+export const place = [
   {
     path: 'place',
     summary: 'show which losses of regions, zones and servers the cluster survives',
@@ -18,4 +15,4 @@ export const place: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).placeCommand,
   },
-];
+] as const;

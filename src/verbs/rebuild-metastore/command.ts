@@ -1,6 +1,5 @@
 import type { Command } from '../../cli/app.ts';
 import { acceptedLogs, type Options, parseLogId, usageError } from '../../cli/options.ts';
-import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.ts';
@@ -14,7 +13,7 @@ import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
 
 /** `rebuild-metastore`: rebuilds a cluster's registers from all surviving evidence (protocol §5). */
-export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options): Promise<ExitCode> => {
+export const rebuildMetastoreCommand: Command<PlanApp, 'rebuild-metastore'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     return rebuildRegisters(app, connection, options, { command: 'rebuild-metastore' });
@@ -44,7 +43,7 @@ export const rebuildMetastoreCommand: Command<PlanApp> = async (app, _, options)
   return finishPlan(app, connection, { plan, evidence, kind: rebuildKind }, options);
 };
 
-export function consentFrom(options: Options, logs: readonly LogId[]): Consent {
+export function consentFrom(options: Options<'rebuild-metastore'>, logs: readonly LogId[]): Consent {
   return {
     acceptLoss: acceptedLogs(options.texts('acceptLoss'), logs),
     acceptUnproven: acceptedLogs(options.texts('acceptUnproven'), logs),
@@ -116,7 +115,11 @@ function requireEvidence(observation: Observation): void {
  * If the MetaStore is unreachable, only planning is allowed. Applying would seal the log, fail to write the chain, and
  * leave the log sealed.
  */
-function requireRegisters(app: PlanApp, observation: Observation, options: Options): void {
+function requireRegisters(
+  app: PlanApp,
+  observation: Observation,
+  options: Options<'rebuild-metastore'>,
+): void {
   if (observation.registerReadable) return;
   const message = 'The target MetaStore is unreachable.';
   if (options.flag('apply'))

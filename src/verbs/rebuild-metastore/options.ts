@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const rebuildMetastore: readonly CommandSpec<App>[] = [
+export const rebuildMetastore = [
   {
     path: 'rebuild-metastore',
     summary: 'rebuild lost or outdated chains from the surviving servers and backups',
@@ -55,4 +54,4 @@ export const rebuildMetastore: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).rebuildMetastoreCommand,
   },
-];
+] as const;

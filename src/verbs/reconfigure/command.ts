@@ -1,5 +1,5 @@
 import type { Command } from '../../cli/app.ts';
-import { type Options, usageError } from '../../cli/options.ts';
+import { type Options, replicationIn, usageError } from '../../cli/options.ts';
 import type { Config } from '../../config/config.ts';
 import type { Segment } from '../../core/chain.ts';
 import { logletKindSchema } from '../../core/codec/common.ts';
@@ -15,13 +15,18 @@ import { observeReconfigure, type RequestedChange } from './observe.ts';
 import { toPlacement } from './placement.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers. */
-export const reconfigureCommand: Command<PlanApp> = async (app, names, options) => {
+export const reconfigureCommand: Command<PlanApp, 'reconfigure'> = async (app, names, options) => {
   const wish = parseRequest(options);
   requireLogNames(names, options);
   const connection = await app.connectAny();
   if (connection.engine === 'restate') {
     if (wish.kind !== undefined) throw usageError('--kind and --stripes apply only to native clusters.');
-    return endLog(app, connection, { logs: names, command: 'reconfigure' }, options);
+    options.refuse(['durability'], 'does not apply to Restate: give `--replication`');
+    options.refuse(['nodesetSize', 'exclude'], 'does not apply to Restate: give `--servers`');
+    const replication = replicationIn(options);
+    const servers = options.list('servers');
+    const request = { ...(replication && { replication }), ...(servers.length > 0 && { servers }) };
+    return endLog(app, connection, { logs: names, command: 'reconfigure', request }, options);
   }
   checkPolicy(wish, connection.config);
   const request = {
@@ -35,7 +40,7 @@ export const reconfigureCommand: Command<PlanApp> = async (app, names, options) 
   });
 };
 
-function parseRequest(options: Options): RequestedChange {
+function parseRequest(options: Options<'reconfigure'>): RequestedChange {
   const durability = readDurability(options.text('durability'));
   const nodesetSize = options.count('nodesetSize', 1);
   const servers = options.servers('servers');
@@ -55,7 +60,9 @@ function parseRequest(options: Options): RequestedChange {
 }
 
 /** `--stripes` and `--separate-nodesets` imply `--kind striped`. */
-function parseLayout(options: Options): Pick<RequestedChange, 'kind' | 'stripes' | 'separateNodesets'> {
+function parseLayout(
+  options: Options<'reconfigure'>,
+): Pick<RequestedChange, 'kind' | 'stripes' | 'separateNodesets'> {
   const text = options.text('kind');
   const stripes = options.count('stripes', 1);
   const separateNodesets = options.flag('separateNodesets');

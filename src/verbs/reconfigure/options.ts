@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const reconfigure: readonly CommandSpec<App>[] = [
+export const reconfigure = [
   {
     path: 'reconfigure',
     args: '[LOG...]',
@@ -30,4 +29,4 @@ export const reconfigure: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).reconfigureCommand,
   },
-];
+] as const;

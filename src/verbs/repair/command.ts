@@ -14,14 +14,10 @@ import { examineCopies } from './restate/observe.ts';
 import { readDirectories } from './restate/readmit.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */
-export const repairCommand: Command<PlanApp> = async (app, _, options) => {
+export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return repairRestate(app, connection, options);
-  if (
-    ['remove', 'rejoin', 'readmit', 'restart', 'resetPartitions'].some(
-      (option) => options.texts(option).length > 0,
-    )
-  )
+  if (options.has('remove', 'rejoin', 'readmit', 'restart', 'resetPartitions'))
     throw usageError(
       '--remove, --rejoin, --readmit, --restart and --reset-partitions apply only to Restate. See `retire` and `admit`.',
     );
@@ -56,23 +52,21 @@ export function assertReachable({ observation, metaStore }: ClusterObservation):
 export async function repairRestate(
   app: PlanApp,
   connection: RestateConnection,
-  options: Options,
+  options: Options<'repair'>,
 ): Promise<ExitCode> {
-  if (options.text('bandwidth') !== undefined)
-    throw usageError('--bandwidth does not apply to Restate, whose nodes make the copies themselves.');
+  options.refuse(['bandwidth'], 'does not apply to Restate, whose nodes make the copies themselves');
   const replication = replicationIn(options);
-  const names = (option: string): string[] => options.texts(option).flatMap((text) => text.split(','));
   const deps = restateDeps(connection);
   const copies = await examineCopies({ deps, clock: connection.clock });
-  const directories = await readDirectories(deps.processControl, copies, names('readmit'));
+  const directories = await readDirectories(deps.processControl, copies, options.list('readmit'));
   const state = { ...copies, directories };
   const plan = planCopies(state, {
-    replace: names('replace'),
-    remove: names('remove'),
-    rejoin: names('rejoin'),
-    readmit: names('readmit'),
-    restart: names('restart'),
-    resetPartitions: names('resetPartitions'),
+    replace: options.list('replace'),
+    remove: options.list('remove'),
+    rejoin: options.list('rejoin'),
+    readmit: options.list('readmit'),
+    restart: options.list('restart'),
+    resetPartitions: options.list('resetPartitions'),
     ...(replication !== undefined && { replication }),
   });
   return finishPlan(app, connection, { plan, kind: restateRepairKind }, options);

@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const repair: readonly CommandSpec<App>[] = [
+export const repair = [
   {
     path: 'repair',
     summary: 'restore missing and damaged copies',
@@ -44,4 +43,4 @@ export const repair: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).repairCommand,
   },
-];
+] as const;

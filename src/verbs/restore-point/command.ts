@@ -16,7 +16,11 @@ import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
 
 /** `restore-point create`: records a consistent moment across all logs. */
-export const restorePointCreateCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
+export const restorePointCreateCommand: Command<Cli & Clusters & Servers, 'restore-point create'> = async (
+  app,
+  _,
+  options,
+) => {
   const name = nameIn(options);
   const created = await createPoint(app, await app.connectAny({ create: true }), name);
   app.out.result(
@@ -35,7 +39,11 @@ const RETRY_MS = 1_000;
  * `restore-point release`: resumes the logs that an interrupted restore point left paused. With `--when-left-alone`, it
  * acts as a watchdog and waits for the process that started it to exit first.
  */
-export const restorePointReleaseCommand: Command<Cli & Clusters & Servers> = async (app, _, options) => {
+export const restorePointReleaseCommand: Command<Cli & Clusters & Servers, 'restore-point release'> = async (
+  app,
+  _,
+  options,
+) => {
   const connection = await app.connectAny();
   const isWatching = options.flag('whenLeftAlone');
   if (isWatching) {
@@ -63,7 +71,7 @@ async function releaseWithheld(connection: RestateConnection, isWatching: boolea
   }
 }
 
-function nameIn(options: Options): string | undefined {
+function nameIn(options: Options<'restore-point create'>): string | undefined {
   const name = options.text('name');
   if (name === 'latest')
     throw usageError('--name cannot be `latest`, because that word always selects the newest restore point.');

@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const restorePoint: readonly CommandSpec<App>[] = [
+export const restorePoint = [
   {
     path: 'restore-point create',
     summary: 'record one consistent moment of the whole cluster',
@@ -46,4 +43,4 @@ export const restorePoint: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr restore-point verify'],
     load: async () => (await import('./command.ts')).restorePointVerifyCommand,
   },
-];
+] as const;

@@ -21,7 +21,7 @@ import { observeForRestore } from './restate/volumes/observe.ts';
  * `restore LOG`: makes the segments that no server can supply readable from the repository. For `--to`, see
  * `restoreToPoint`.
  */
-export const restoreCommand: Command<PlanApp> = async (app, [name], options) => {
+export const restoreCommand: Command<PlanApp, 'restore'> = async (app, [name], options) => {
   const point = options.text('to');
   if ((point === undefined) === (name === undefined))
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
@@ -43,11 +43,14 @@ export const restoreCommand: Command<PlanApp> = async (app, [name], options) => 
     );
   }
   if (
-    options.text('from') !== undefined ||
-    options.flag('nearestProven') ||
-    options.flag('asCopy') ||
-    ['acceptUnproven', 'acceptRunning', 'mapDeployment', 'mapKafka'].some(
-      (key) => options.texts(key).length > 0,
+    options.has(
+      'from',
+      'nearestProven',
+      'asCopy',
+      'acceptUnproven',
+      'acceptRunning',
+      'mapDeployment',
+      'mapKafka',
     )
   )
     throw usageError(
@@ -64,7 +67,7 @@ async function restoreToPoint(
   app: PlanApp,
   connection: Connection,
   wanted: string,
-  options: Options,
+  options: Options<'restore'>,
 ): Promise<ExitCode> {
   const points = openPoints(connection);
   const point = requireNative(await points.find(wanted));
@@ -77,7 +80,7 @@ async function restoreRestateToPoint(
   app: PlanApp,
   connection: RestateConnection,
   wanted: string,
-  options: Options,
+  options: Options<'restore'>,
 ): Promise<ExitCode> {
   if (!(await usesVolumes(connection, wanted, options)))
     return await restoreFromRepository(app, connection, wanted, options);

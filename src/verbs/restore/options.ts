@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const restore: readonly CommandSpec<App>[] = [
+export const restore = [
   {
     path: 'restore',
     args: '[LOG]',
@@ -54,4 +53,4 @@ export const restore: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).restoreCommand,
   },
-];
+] as const;

@@ -5,7 +5,7 @@ import { planRetire, retireKind } from './apply.ts';
 import { observeRetire } from './observe.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
-export const retireCommand: Command<PlanApp> = async (app, [server = ''], options) => {
+export const retireCommand: Command<PlanApp, 'retire'> = async (app, [server = ''], options) => {
   const connection = await app.connect();
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
   const consent = { acceptLoss, destroyed: options.flag('destroyed') };

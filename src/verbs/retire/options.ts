@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const retire: readonly CommandSpec<App>[] = [
+export const retire = [
   {
     path: 'retire',
     args: '<SERVER>',
@@ -16,4 +15,4 @@ export const retire: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).retireCommand,
   },
-];
+] as const;

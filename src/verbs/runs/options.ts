@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const runs: readonly CommandSpec<App>[] = [
+export const runs = [
   {
     path: 'apply',
     args: '<FILE>',
@@ -35,4 +32,4 @@ export const runs: readonly CommandSpec<App>[] = [
     examples: ['vlog-dr runs resume "$RUN_ID"'],
     load: async () => (await import('./command.ts')).runsResumeCommand,
   },
-];
+] as const;

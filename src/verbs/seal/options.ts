@@ -1,7 +1,6 @@
-import { type CommandSpec, PLAN_OPTIONS } from '../../cli/app.ts';
-import type { App } from '../app.ts';
+import { PLAN_OPTIONS } from '../../cli/app.ts';
 
-export const seal: readonly CommandSpec<App>[] = [
+export const seal = [
   {
     path: 'seal',
     args: '[LOG...]',
@@ -22,4 +21,4 @@ export const seal: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).sealCommand,
   },
-];
+] as const;

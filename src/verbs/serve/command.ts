@@ -4,7 +4,7 @@ import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/code
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 
-export const serveLogServerCommand: Command<Cli & Servers> = async (app, _, options) => {
+export const serveLogServerCommand: Command<Cli & Servers, 'serve logserver'> = async (app, _, options) => {
   const peersFile = options.text('peers');
   // A store that was formatted with an invalid value could never be opened.
   options.parsed(
@@ -31,7 +31,7 @@ export const serveLogServerCommand: Command<Cli & Servers> = async (app, _, opti
   return EXIT.done;
 };
 
-export const serveMetaStoreCommand: Command<Cli & Servers> = async (app, _, options) => {
+export const serveMetaStoreCommand: Command<Cli & Servers, 'serve metastore'> = async (app, _, options) => {
   const clusterId = options.text('clusterId');
   const server = await app.serveMetaStore({
     dir: options.required('dir'),
@@ -42,7 +42,7 @@ export const serveMetaStoreCommand: Command<Cli & Servers> = async (app, _, opti
   return EXIT.done;
 };
 
-function toServing(options: Options): ServingLaunch {
+function toServing(options: Options<'serve logserver' | 'serve metastore'>): ServingLaunch {
   const socket = options.text('socket');
   const tokensFile = options.text('tokens');
   if (socket !== undefined && (options.text('host') ?? options.text('port')) !== undefined)
@@ -56,8 +56,10 @@ function toServing(options: Options): ServingLaunch {
 }
 
 /** `--tls-cert` and `--tls-key`: both or neither. */
-function readTls(options: Options): Pick<ServingLaunch, 'tls'> {
-  const [certFile, keyFile, clientCaFile] = ['tlsCert', 'tlsKey', 'clientCa'].map((one) => options.text(one));
+function readTls(options: Options<'serve logserver' | 'serve metastore'>): Pick<ServingLaunch, 'tls'> {
+  const certFile = options.text('tlsCert');
+  const keyFile = options.text('tlsKey');
+  const clientCaFile = options.text('clientCa');
   if (certFile === undefined && keyFile === undefined && clientCaFile === undefined) return {};
   if (certFile === undefined || keyFile === undefined)
     throw usageError('--tls-cert and --tls-key must be used together, and --client-ca needs both.');

@@ -1,8 +1,5 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
 /** The servers reload all these files when they change. */
-const SERVING: NonNullable<CommandSpec['options']> = [
+const SERVING = [
   ['--host <HOST>', 'address to listen on (default: 127.0.0.1)'],
   ['--port <PORT>', 'port to listen on (default: a free one)'],
   ['--socket <PATH>', 'listen on this unix socket instead; only this user can connect'],
@@ -13,9 +10,9 @@ const SERVING: NonNullable<CommandSpec['options']> = [
   ['--tls-cert <FILE>', 'the certificate chain; required beyond loopback'],
   ['--tls-key <FILE>', 'the private key of the certificate'],
   ['--client-ca <FILE>', 'accept client certificates from this CA instead of tokens'],
-];
+] as const;
 
-export const serve: readonly CommandSpec<App>[] = [
+export const serve = [
   {
     path: 'serve logserver',
     summary: 'run a LogServer in the foreground',
@@ -50,4 +47,4 @@ export const serve: readonly CommandSpec<App>[] = [
     endsItself: true,
     load: async () => (await import('./command.ts')).serveMetaStoreCommand,
   },
-];
+] as const;

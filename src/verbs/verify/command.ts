@@ -37,7 +37,7 @@ import {
  * `verify` reads every copy of every entry. `verify --acked FILE` reads, as a client would, the entries that were
  * acknowledged to a load generator. Exit codes: 0 intact, 3 at risk, 4 lost, 5 no server is reachable.
  */
-export const verifyCommand: Command<Cli & Files & Clusters> = async (app, _, options) => {
+export const verifyCommand: Command<Cli & Files & Clusters, 'verify'> = async (app, _, options) => {
   const file = options.text('acked');
   if (file === undefined) return verifyAll(app, options);
   if (options.flag('apply'))
@@ -45,7 +45,7 @@ export const verifyCommand: Command<Cli & Files & Clusters> = async (app, _, opt
   return verifyFile(app, file);
 };
 
-async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise<ExitCode> {
+async function verifyAll(app: Cli & Files & Clusters, options: Options<'verify'>): Promise<ExitCode> {
   const release = options.flag('apply');
   const losses = options.texts('acceptLoss');
   if (losses.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
@@ -58,7 +58,7 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options): Promise
   return VERDICT_EXIT[result.verdict];
 }
 
-function restateRequest(connection: RestateConnection, options: Options): RestateVerifyRequest {
+function restateRequest(connection: RestateConnection, options: Options<'verify'>): RestateVerifyRequest {
   if (options.flag('apply'))
     throw usageError('--apply does not apply to Restate, because recoveries do not freeze its logs.');
   return { deps: restateDeps(connection), clock: connection.clock, probe: options.flag('probe') };

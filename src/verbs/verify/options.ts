@@ -1,7 +1,4 @@
-import type { CommandSpec } from '../../cli/app.ts';
-import type { App } from '../app.ts';
-
-export const verify: readonly CommandSpec<App>[] = [
+export const verify = [
   {
     path: 'verify',
     summary: 'read everything back, and compare all copies',
@@ -16,4 +13,4 @@ export const verify: readonly CommandSpec<App>[] = [
     ],
     load: async () => (await import('./command.ts')).verifyCommand,
   },
-];
+] as const;

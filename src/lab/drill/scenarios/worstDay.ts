@@ -51,6 +51,6 @@ async function moveToNewMachine({ request }: RestateScene, { app }: Operator): P
   await rm(config.stateDir, { recursive: true, force: true });
   // A repository that the user has supplied may also hold the clusters of earlier drills.
   const clusterId = request.repository && clusterIdIn(config);
-  const options = new Options({ fromRepository: config.repository?.url, clusterId, out: file });
+  const options = new Options<'init'>({ fromRepository: config.repository?.url, clusterId, out: file });
   await initCommand({ ...app, out: { ...app.out, result: () => {} } }, [], options);
 }

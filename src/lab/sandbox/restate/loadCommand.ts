@@ -20,7 +20,11 @@ import { HttpApi, type Reply } from './http.ts';
 import { CallLoad } from './load.ts';
 
 /** `sandbox load` on Restate: it calls the counters, or the bank with `--bank`. */
-export async function loadRestate(app: App, sandbox: Sandbox, options: Options): Promise<ExitCode> {
+export async function loadRestate(
+  app: App,
+  sandbox: Sandbox,
+  options: Options<'sandbox load'>,
+): Promise<ExitCode> {
   const isBank = options.flag('bank');
   if (options.flag('check')) return await (isBank ? checkSandboxBank : checkSandboxCounters)(app, sandbox);
   const calls = options.flag('forever') ? Infinity : (options.count('entries', 1) ?? 1_000);

@@ -1,4 +1,4 @@
-import { type Options, usageError } from '../../../cli/options.ts';
+import type { Options } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
@@ -50,7 +50,7 @@ interface RebuildRequest {
 export async function rebuildRegisters(
   app: PlanApp,
   connection: RestateConnection,
-  options: Options,
+  options: Options<'rebuild-metastore'>,
   { command, remains, newEtcd }: RebuildRequest,
 ): Promise<ExitCode> {
   refuseOthers(options);
@@ -80,20 +80,12 @@ export async function rebuildRegisters(
 }
 
 /** Rejects the flags that apply only to native clusters. Silently ignoring them would mislead the operator. */
-function refuseOthers(options: Options): void {
-  if (options.flag('reconfigure'))
-    throw usageError(
-      '--reconfigure does not apply to Restate, whose nodes reconfigure their logs themselves.',
-    );
-  for (const [name, flag] of [
-    ['fromCaches', '--from-caches'],
-    ['fromMetastore', '--from-metastore'],
-    ['into', '--into'],
-  ] as const)
-    if (options.texts(name).length > 0)
-      throw usageError(
-        `${flag} does not apply to Restate. The caches are read from the nodes, and \`metaStore\` in the configuration selects the store to fill.`,
-      );
+function refuseOthers(options: Options<'rebuild-metastore'>): void {
+  options.refuse(['reconfigure'], 'does not apply to Restate, whose nodes reconfigure their logs themselves');
+  options.refuse(
+    ['fromCaches', 'fromMetastore', 'into'],
+    'does not apply to Restate. The caches are read from the nodes, and `metaStore` in the configuration selects the store to fill',
+  );
 }
 
 export const registersKind: PlanKind<RegistersPlan> = {

@@ -5,7 +5,7 @@ import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import type { RegistersConsent } from './consent.ts';
 
 /** Returns the facts that the operator states because no evidence of them survives, and the time of planning. */
-export function statedIn(app: Cli & Files, options: Options): RestateExtra['stated'] {
+export function statedIn(app: Cli & Files, options: Options<'rebuild-metastore'>): RestateExtra['stated'] {
   const replication = replicationIn(options);
   const nodes = options.texts('node').map((text) => {
     const [, name, id] = /^([^=]+)=N?([1-9]\d{0,8})$/.exec(text) ?? [];
@@ -40,7 +40,7 @@ function parseFeatures(text: string | undefined): string[] | undefined {
   );
 }
 
-export function registersConsent(options: Options): RegistersConsent {
+export function registersConsent(options: Options<'rebuild-metastore'>): RegistersConsent {
   return {
     acceptLoss: new Set(options.texts('acceptLoss')),
     acceptUnproven: new Set(options.texts('acceptUnproven')),

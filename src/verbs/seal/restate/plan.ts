@@ -73,7 +73,7 @@ export interface EndLogRequest {
   readonly servers?: readonly string[];
 }
 
-interface EndLogPlanInput {
+export interface EndLogPlanInput {
   readonly command: EndLogPlan['command'];
   readonly cluster: { readonly name: string };
   readonly state: EndLogState;

@@ -33,7 +33,7 @@ import { observeNodes } from './target.ts';
 export async function usesVolumes(
   connection: RestateConnection,
   wanted: string,
-  options: Options,
+  options: Options<'restore'>,
 ): Promise<boolean> {
   const from = options.text('from');
   if (from !== undefined && from !== 'volumes' && from !== 'repository')
@@ -111,7 +111,7 @@ export async function restoreFromRepository(
   app: PlanApp,
   connection: RestateConnection,
   wanted: string,
-  options: Options,
+  options: Options<'restore'>,
 ): Promise<ExitCode> {
   const accepted = options.texts('acceptUnproven');
   if (accepted.some((value) => value !== 'cluster'))

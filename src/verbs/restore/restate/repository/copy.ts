@@ -20,7 +20,7 @@ export interface CopyRequest {
 }
 
 /** Returns `undefined` without `--as-copy`. */
-export function parseCopyRequest(options: Options): CopyRequest | undefined {
+export function parseCopyRequest(options: Options<'restore'>): CopyRequest | undefined {
   const deployments = options.texts('mapDeployment').map((text) => parsePair('--map-deployment', text));
   const kafkaClusters = options.texts('mapKafka').map((text) => parsePair('--map-kafka', text));
   for (const [, to] of kafkaClusters)
