@@ -119,7 +119,7 @@ const COMMANDS = [
   },
 ] as const;
 
-declare module './cli/declarations.ts' {
+declare module './core/commandPaths.ts' {
   interface Declarations {
     readonly commands: (typeof COMMANDS)[number];
   }

@@ -1,5 +1,6 @@
 import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../config/config.ts';
 import type { NextCommand } from '../core/commandLine.ts';
+import type { CommandPath } from '../core/commandPaths.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
@@ -14,7 +15,7 @@ import type { MetaStore } from '../log/metaStore.ts';
 import type { Repository } from '../repository/repository.ts';
 import type { Clock, ClockReading, Metric, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { Exited } from '../system/subprocess.ts';
-import type { CommandPath, ListName, OptionSpec } from './declarations.ts';
+import type { ListName, OptionSpec } from './declarations.ts';
 import { type Options, usageError } from './options.ts';
 
 /** Flags that every command takes. */

@@ -1,16 +1,8 @@
+import type { CommandPath, Declarations } from '../core/commandPaths.ts';
 /** Derives the names and kinds of each command's options from the command's declaration. */
 
 /** An option in commander's syntax, its description, and `repeat` if it may be given several times. */
 export type OptionSpec = readonly [flags: string, text: string, repeat?: 'repeat'];
-
-/**
- * The files that declare options add them here with `declare module`: `global`, `commands` and `earlier`. This file
- * cannot import them, because they depend on it.
- */
-export interface Declarations extends Record<never, never> {}
-
-/** Every command as it is typed, such as `backups list`. */
-export type CommandPath = Declarations['commands' | 'earlier']['path'];
 
 /** The commands that declare an option. */
 export type Declaring<Name extends string> = {

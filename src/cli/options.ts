@@ -1,9 +1,10 @@
+import type { CommandPath } from '../core/commandPaths.ts';
 import { parseDurability } from '../core/durability.ts';
 import { DrError } from '../core/errors.ts';
 import { type LogId, logId, type ServerId, serverId } from '../core/ids.ts';
 import { MIB, parseDuration, parseSize, SECOND_MS } from '../core/quantities.ts';
 import type { Replication } from '../core/restate/values.ts';
-import type { CommandPath, Declaring, FlagName, ListName, OptionName, ValueName } from './declarations.ts';
+import type { Declaring, FlagName, ListName, OptionName, ValueName } from './declarations.ts';
 
 /** How a flag reads a duration or a size. Both values are in milliseconds or bytes. */
 interface Scale {

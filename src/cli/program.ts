@@ -20,7 +20,7 @@ export const GLOBAL_OPTIONS = [
   ['--verbose', 'show more detail, including the causes and stacks of errors'],
 ] as const;
 
-declare module './declarations.ts' {
+declare module '../core/commandPaths.ts' {
   interface Declarations {
     readonly global: { readonly options: typeof GLOBAL_OPTIONS };
   }

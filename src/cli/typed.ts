@@ -1,4 +1,4 @@
-import { type NextCommand, nextCommand, shellText } from '../core/commandLine.ts';
+import { NextCommand, shellText, shellWords } from '../core/commandLine.ts';
 import { adviceText } from '../core/text.ts';
 import type { Cli, Typed } from './app.ts';
 import { GLOBAL_OPTIONS } from './program.ts';
@@ -37,7 +37,7 @@ export function typedIn(argv: readonly string[]): Typed {
     words.push(...(takesNext ? [word, value] : [word]));
     given.push([flag, value]);
   }
-  const command = nextCommand(verb ?? '', ...words);
+  const command = new NextCommand(verb ?? '', words);
   const playbooks = given.filter(([flag]) => flag === '--playbooks');
   // In `sandbox up --metastore etcd`, the flag names a kind of MetaStore, not an address.
   if (verb !== 'sandbox')
@@ -53,7 +53,7 @@ export function typedIn(argv: readonly string[]): Typed {
  * what comes next.
  */
 export function sameCommand(typed: Typed | undefined, ...args: readonly string[]): NextCommand | undefined {
-  return typed && nextCommand(typed.command.verb, ...typed.command.args, ...args);
+  return typed && new NextCommand(typed.command.verb, [...typed.command.args, ...args]);
 }
 
 /** Returns the typed command line with another value for one flag. */
@@ -61,32 +61,37 @@ export function replaceValue(typed: Typed, flag: string, value: string): Typed {
   const args = typed.command.args.map((word, index, all) =>
     all[index - 1] === flag ? value : word.startsWith(`${flag}=`) ? `${flag}=${value}` : word,
   );
-  return { ...typed, command: nextCommand(typed.command.verb, ...args) };
+  return { ...typed, command: new NextCommand(typed.command.verb, args) };
+}
+
+type Context = Omit<Typed, 'command'>;
+
+/** The commands that do not address a configured cluster, and those that read playbooks. A word names a whole group. */
+const OF_NO_CLUSTER = ['serve', 'init', 'schema', 'completion', 'drill list', 'drill run'];
+const TAKES_PLAYBOOKS = ['guide', 'playbook list', 'playbook show', 'playbook run', 'playbook resume'];
+
+/** Returns the flags of this command line that a proposed command needs as well, and does not have yet. */
+function listMissingFlags(words: readonly string[], { cluster, playbooks, sandbox }: Context): string[] {
+  const is = (path: string): boolean => path.split(' ').every((word, index) => words[index] === word);
+  if (words[0]?.startsWith('--') || words.includes('--help') || OF_NO_CLUSTER.some(is)) return [];
+  const ofSandbox = sandbox === undefined ? [] : [['--dir', sandbox] as const];
+  const needed = is('sandbox') ? ofSandbox : [...cluster, ...(TAKES_PLAYBOOKS.some(is) ? playbooks : [])];
+  return needed.filter(([flag]) => !words.some((word) => word.split('=')[0] === flag)).flat();
 }
 
 /**
- * Matches the commands in a sentence. They have to be plain text, because messages are stored in plans and journals,
- * and because users write playbooks. A command is marked by backticks, or by a `$` prompt on a line of its own. The
- * sentence around it is never parsed.
+ * The markup of a command inside a message: backticks, or a `$` prompt on a line of its own. Messages are plain
+ * strings because saved plans, journals and users' playbooks hold them in that form, and a plan that is applied
+ * with another `--config` must print commands for that one. The sentence around a command is never parsed.
  */
-const COMMANDS = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
-/** Matches commands that do not address a configured cluster. */
-const OF_NO_CLUSTER =
-  /^vlog-dr (?:--|[A-Z]+ |.*--help$|(?:serve|init|schema|completion|drill (?:list|run))\b)/;
-
-const TAKES_PLAYBOOKS = /^vlog-dr (?:guide|playbook (?:list|show|run|resume))\b/;
+const MARKED_COMMAND = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
 
 /** Adds the flags of this command line to each command in the text, so that the command can be pasted unchanged. */
-export function pasteable(text: string, { cluster, playbooks, sandbox }: Omit<Typed, 'command'>): string {
-  if (cluster.length + playbooks.length === 0) return text;
-  return text.replace(COMMANDS, (command) => {
-    if (OF_NO_CLUSTER.test(command)) return command;
-    const isSandbox = command.startsWith('vlog-dr sandbox ');
-    const chosen = TAKES_PLAYBOOKS.test(command) ? [...cluster, ...playbooks] : cluster;
-    const flags = isSandbox ? (sandbox === undefined ? [] : [['--dir', sandbox] as const]) : chosen;
-    const missing = flags.filter(([flag]) => !command.split(/[ =]/).includes(flag));
-    return [command, ...missing.map((pair) => shellText(pair))].join(' ');
-  });
+export function pasteable(text: string, context: Context): string {
+  if (context.cluster.length + context.playbooks.length === 0) return text;
+  return text.replace(MARKED_COMMAND, (command) =>
+    `${command} ${shellText(listMissingFlags(shellWords(command).slice(1), context))}`.trimEnd(),
+  );
 }
 
 type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;

@@ -1,5 +1,6 @@
 import type { Command, CommandSpec, Handled } from '../cli/app.ts';
-import type { CommandPath, OptionName } from '../cli/declarations.ts';
+import type { OptionName } from '../cli/declarations.ts';
+import type { CommandPath } from '../core/commandPaths.ts';
 import { OFFER_LOST } from '../guide/earlierPlaybooks.ts';
 import type { App } from '../verbs/app.ts';
 
@@ -104,7 +105,7 @@ const HIDDEN_COMMANDS = [
   },
 ] as const;
 
-declare module '../cli/declarations.ts' {
+declare module '../core/commandPaths.ts' {
   interface Declarations {
     readonly earlier: (typeof HIDDEN_OPTIONS | typeof HIDDEN_COMMANDS)[number];
   }

@@ -1,5 +1,6 @@
-import type { CommandPath, OptionName } from '../cli/declarations.ts';
+import type { OptionName } from '../cli/declarations.ts';
 import { type Options, toFlag } from '../cli/options.ts';
+import type { CommandPath } from '../core/commandPaths.ts';
 import { openSandbox } from '../lab/sandbox/layout.ts';
 import type { App } from '../verbs/app.ts';
 import type { Wrapper } from './wrapper.ts';

@@ -1,6 +1,6 @@
 import type { Command } from '../cli/app.ts';
-import type { CommandPath } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
+import type { CommandPath } from '../core/commandPaths.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import type { Advice } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';

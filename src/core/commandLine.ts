@@ -1,8 +1,16 @@
+import type { CommandPath } from './commandPaths.ts';
+
 /** Joins words into a command line, quoted so that a shell parses them back unchanged. */
 export function shellText(words: readonly string[]): string {
   return words
     .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
     .join(' ');
+}
+
+/** The inverse of `shellText`. */
+export function shellWords(line: string): string[] {
+  const words = line.match(/(?:'[^']*'|\\.|[^\s'\\])+/g) ?? [];
+  return words.map((word) => word.replace(/'([^']*)'|\\(.)/g, (_, quoted, escaped) => quoted ?? escaped));
 }
 
 /** A command that the program proposes. Code inspects `verb` and `args`; the text is only for output, including JSON. */
@@ -25,8 +33,13 @@ export class NextCommand {
   }
 }
 
-export function nextCommand(verb: string, ...args: readonly string[]): NextCommand {
+export function nextCommand(verb: CommandPath, ...args: readonly string[]): NextCommand {
   return new NextCommand(verb, args);
+}
+
+/** Formats a command for use inside a sentence. The backticks mark it for `pasteable`. */
+export function inlineCommand(verb: CommandPath, ...args: readonly string[]): string {
+  return `\`${new NextCommand(verb, args)}\``;
 }
 
 /** The largest number of logs that a suggested command names individually. */
@@ -36,7 +49,7 @@ const MOST_TYPED = 4;
  * Builds a `reconfigure` or `seal` command for these logs. For many logs it uses `--all`, which selects every log that
  * needs it.
  */
-export function commandOn(verb: string, logs: readonly string[]): NextCommand {
+export function commandOn(verb: 'reconfigure' | 'seal', logs: readonly string[]): NextCommand {
   return new NextCommand(verb, logs.length > MOST_TYPED ? ['--all'] : logs);
 }
 

@@ -1,4 +1,5 @@
 import type { NextCommand } from './commandLine.ts';
+
 /** Formats a duration with a precision that suits its size: `12 ms`, `1.2 s`, `3 min 20 s`, `2 h 5 min`. */
 export function durationText(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
@@ -59,4 +60,19 @@ export function withNext(text: string, next: Advice | undefined): string {
 /** Builds a list without the `false` and `undefined` items: `listOf('a', isLate && 'b')`. */
 export function listOf<T>(...all: readonly (T | false | undefined)[]): T[] {
   return all.filter((one): one is T => one !== false && one !== undefined);
+}
+
+/** Chooses the form of a word that agrees with a count: `inflect(2, 'is', 'are')`. */
+export function inflect(count: number | bigint, singular: string, other = pluralOf(singular)): string {
+  return Number(count) === 1 ? singular : other;
+}
+
+/** Formats a count with its noun: `1 node`, `3 nodes`, `2 copies`. */
+export function plural(count: number | bigint, noun: string): string {
+  return `${count} ${inflect(count, noun)}`;
+}
+
+function pluralOf(noun: string): string {
+  if (/[^aeiou]y$/.test(noun)) return `${noun.slice(0, -1)}ies`;
+  return /(s|x|ch|sh)$/.test(noun) ? `${noun}es` : `${noun}s`;
 }
