@@ -50,7 +50,6 @@ const PURE = [
   'src/config/members.ts',
   'src/engines/metastore/admin.ts',
   'src/engines/restate/format/',
-  'src/plans/consent.ts',
   'src/plans/newMetaStore/plan.ts',
   'src/plans/newMetaStore/schema.ts',
   'src/plans/plan.ts',

@@ -1,4 +1,5 @@
 import type { CommandPath } from './commandPaths.ts';
+import { type ConsentFlag, decodeConsent, encodeConsent, type Risk, toArguments } from './consent.ts';
 
 /** Joins words into a command line, quoted so that a shell parses them back unchanged. */
 export function shellText(words: readonly string[]): string {
@@ -54,18 +55,21 @@ export function commandOn(verb: 'reconfigure' | 'seal', logs: readonly string[])
 }
 
 /** Returns one flag for each risk, and collapses many `--accept-loss LOG` flags into `--accept-loss all`. */
-export function consentFlags(needs: readonly string[]): string[] {
-  // Guesses about a whole Restate cluster are a separate risk, which `all` does not cover.
-  const isOfLog = (need: string) => /^--accept-(loss|unproven) (?!cluster$)/.test(need);
-  const flagOf = (need: string) => need.split(' ')[0] ?? '';
-  const count = (flag: string) => new Set(needs.filter((one) => isOfLog(one) && flagOf(one) === flag)).size;
-  const flags = needs.map((need) =>
-    isOfLog(need) && count(flagOf(need)) > MOST_TYPED ? `${flagOf(need)} all` : need,
-  );
-  return [...new Set(flags)];
+export function consentFlags(needs: readonly ConsentFlag[]): ConsentFlag[] {
+  const risks = [...new Set(needs)].map(decodeConsent);
+  const collapse = (risk: Risk): Risk =>
+    isOfLog(risk) && risks.filter((one) => isOfLog(one) && one.kind === risk.kind).length > MOST_TYPED
+      ? { kind: risk.kind, subject: 'all' }
+      : risk;
+  return [...new Set(risks.map(collapse).map(encodeConsent))];
 }
 
-/** Like `consentFlags`, but split into command arguments. A plan stores each flag and its value in one string. */
-export function consentArgs(needs: readonly string[]): string[] {
-  return consentFlags(needs).flatMap((need) => need.split(/ (.*)/s, 2));
+/** Guesses about a whole Restate cluster are a separate risk, which `all` does not cover. */
+function isOfLog(risk: Risk): risk is Risk & { readonly subject: string } {
+  return (risk.kind === 'accept-loss' || risk.kind === 'accept-unproven') && risk.subject !== 'cluster';
+}
+
+/** Like `consentFlags`, but as command arguments. */
+export function consentArgs(needs: readonly ConsentFlag[]): string[] {
+  return consentFlags(needs).flatMap(toArguments);
 }

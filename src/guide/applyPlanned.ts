@@ -1,10 +1,19 @@
+import {
+  type ConsentFlag,
+  decodeConsent,
+  encodeConsent,
+  missingFlags,
+  type Risk,
+  toArguments,
+} from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
-import { missingFlags } from '../plans/consent.ts';
+import { listOf } from '../core/text.ts';
+import { listGiven, readConsent } from '../verbs/rebuild-metastore/native/consent.ts';
 import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
-import type { ConsentFlag, RunStep } from './format.ts';
+import type { RunStep } from './format.ts';
 import { commandText, consentExplained, describePlan, stepExplained } from './text.ts';
 
 /**
@@ -49,14 +58,12 @@ async function resumeEarlierRun(context: Context, step: RunStep, item: string): 
 async function fromNew(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { runner, progress, options } = context;
   for (let isFirst = true; ; isFirst = false) {
-    const withConsents = [...command, ...progress.consents(step.id, item).flatMap((flag) => flag.split(' '))];
+    const withConsents = [...command, ...progress.consents(step.id, item).flatMap(toArguments)];
     runner.say(commandText(runner.commandLine(withConsents)));
     const work = { item, command: withConsents };
     const pending = isFirst ? await findPlanUnderApproval(context, step, work) : undefined;
     const made = pending && isApplicable(pending.plan) ? pending : await plan(context, step, work);
-    const missing = missingConsents(made.plan).filter(
-      (flag) => step.consents?.[nameOfFlag(flag)] !== undefined,
-    );
+    const missing = missingConsents(made.plan).filter((flag) => findOffer(step, flag) !== undefined);
     if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made.plan)));
     if (missing.length > 0) {
       runner.say(made.text);
@@ -124,22 +131,16 @@ export function assertSucceeded(step: RunStep, { exit, text }: Outcome): void {
 /**
  * The flags, with their values, that a plan requires but was not given. Empty if no flag can make the plan acceptable.
  */
-function missingConsents(plan: AnyPlan): string[] {
+function missingConsents(plan: AnyPlan): ConsentFlag[] {
   switch (plan.kind) {
     case 'rebuild-metastore': {
-      const { consent } = plan;
-      const given = new Set([
-        ...consent.acceptLoss.map((log) => `--accept-loss ${log}`),
-        ...consent.acceptUnproven.map((log) => `--accept-unproven ${log}`),
-        ...(consent.oldMetaStoreDestroyed ? ['--old-metastore-destroyed'] : []),
-      ]);
       const refused = plan.logs.filter((log) => log.decision === 'refuse' && log.verdict !== 'contradiction');
       const needs = refused.flatMap((log) => log.needs);
       // The plan can be applied without this flag, but a log whose repository is missing needs it. Only a playbook
       // about lost repositories offers the flag.
       const isStranded = plan.logs.some((log) => log.repositoryMissing !== undefined);
-      if (isStranded && !consent.repositoryDestroyed) needs.push('--repository-destroyed');
-      return [...new Set(needs)].filter((flag) => !given.has(flag));
+      if (isStranded) needs.push(encodeConsent({ kind: 'repository-destroyed' }));
+      return missingFlags({ needs: [...new Set(needs)], given: listGiven(readConsent(plan)) });
     }
     case 'force-new-cluster':
       return missingConsents(plan.rebuild);
@@ -166,20 +167,24 @@ function isApplicable(plan: AnyPlan): boolean {
 }
 
 /** The operator accepts a risk by typing the name of its flag, never by answering yes. */
-async function askConsent(context: Context, step: RunStep, item: string, flag: string): Promise<void> {
+async function askConsent(context: Context, step: RunStep, item: string, flag: ConsentFlag): Promise<void> {
+  const { kind, subject } = decodeConsent(flag);
+  const word = listOf<string>(kind, subject).join(' ');
   await ask(context, {
     step: step.id,
     item,
     question: flag,
     kind: 'typed',
-    message: `The plan needs ${flag}. Type ${flag.slice(2)} to accept that risk:`,
-    word: flag.slice(2),
-    explanation: consentExplained(flag, step.consents?.[nameOfFlag(flag)] ?? ''),
+    message: `The plan needs ${flag}. Type ${word} to accept that risk:`,
+    word,
+    explanation: consentExplained(flag, findOffer(step, flag) ?? ''),
   });
 }
 
-function nameOfFlag(flag: string): ConsentFlag {
-  return flag.slice(2).split(' ')[0] as ConsentFlag;
+/** Returns the playbook's explanation of a consent, if the step offers that consent. */
+function findOffer({ consents }: RunStep, flag: ConsentFlag): string | undefined {
+  const offers: Partial<Record<Risk['kind'], string>> = consents ?? {};
+  return offers[decodeConsent(flag).kind];
 }
 
 /** The usual confirmation prompt, together with the playbook's explanation of the step. */

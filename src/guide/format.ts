@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
+import type { Risk } from '../core/consent.ts';
 
 /**
  * The playbook format, version 1: one YAML file for one kind of disaster. It is documented in docs/playbooks.md.
@@ -115,8 +116,7 @@ export const CONSENT_FLAGS = [
   'destroyed',
   'metastore-down',
   'set-aside',
-] as const;
-export type ConsentFlag = (typeof CONSENT_FLAGS)[number];
+] as const satisfies readonly Risk['kind'][];
 
 const runStepSchema = z.strictObject({
   do: z.literal('run'),

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
+import { type ConsentFlag, consentFlagSchema } from '../core/consent.ts';
 import type { JournalRecord } from '../plans/runs/journal.ts';
 import { type Playbook, playbookSchema } from './format.ts';
 
@@ -138,8 +139,10 @@ export class Progress {
   }
 
   /** The consent flags, with their values, that were accepted for one item of a step. */
-  consents(step: string, item: string): string[] {
-    return this.#answersTo(step, item).flatMap(({ question }) => (question.startsWith('--') ? question : []));
+  consents(step: string, item: string): ConsentFlag[] {
+    return this.#answersTo(step, item).flatMap(
+      ({ question }) => consentFlagSchema.safeParse(question).data ?? [],
+    );
   }
 
   items(step: string): readonly string[] | undefined {

@@ -12,6 +12,7 @@ import type { Options } from '../cli/options.ts';
 import { pasteable, sameCommand } from '../cli/typed.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { consentArgs, consentFlags, nextCommand, shellText } from '../core/commandLine.ts';
+import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
@@ -24,7 +25,6 @@ import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { RegisterKeep } from '../engines/restate/cluster.ts';
 import type { RestateContext } from '../engines/restate/observe/observe.ts';
 import type { MetaStore } from '../log/metaStore.ts';
-import { missingFlags } from './consent.ts';
 import { isPassedStep, upgradeStepResult } from './earlierPlans.ts';
 import { openEvidence } from './evidence.ts';
 import { planFileText, type SavedPlan } from './file.ts';
@@ -104,7 +104,7 @@ export interface PlanKind<P extends Plan> {
 export function refuseByDecision(
   plan: Decision,
   code: ConstructorParameters<typeof DrError>[0] = 'E_CONSENT_MISSING',
-  hintFor = (missing: readonly string[]) =>
+  hintFor = (missing: readonly ConsentFlag[]) =>
     `Fix the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
 ): void {
   if (plan.decision !== 'refuse') return;

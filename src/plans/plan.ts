@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
 import { clusterIdSchema, type Frozen } from '../core/codec/common.ts';
+import { type Consents, consentFlagSchema } from '../core/consent.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
 import { stepReportSchema } from './runs/journal.ts';
 
@@ -18,9 +19,9 @@ export const planHead = {
    */
   problems: z.array(z.string()),
   /** The consent flags that the plan requires. */
-  needs: z.array(z.string()),
+  needs: z.array(consentFlagSchema),
   /** The consent flags that were given. */
-  given: z.array(z.string()),
+  given: z.array(consentFlagSchema),
   assumptions: z.array(z.string()),
   actions: z.array(
     z.strictObject({ step: z.string(), says: z.string(), when: z.literal('if needed').exactOptional() }),
@@ -73,11 +74,9 @@ export interface Plan extends Partial<Decision> {
   readonly logs?: readonly { readonly logId: string; readonly decision?: string }[];
 }
 
-export interface Decision {
+export interface Decision extends Consents {
   readonly decision: 'apply' | 'nothing to do' | 'refuse';
   readonly problems: readonly string[];
-  readonly needs: readonly string[];
-  readonly given: readonly string[];
 }
 
 const RESTATE_KINDS = [

@@ -1,11 +1,11 @@
 import { consentFlags } from '../core/commandLine.ts';
+import { missingFlags } from '../core/consent.ts';
 import { describeDurability, type NodesetMember } from '../core/durability.ts';
 import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { replicaGroups } from '../core/stripes.ts';
 import { listOf, momentText } from '../core/text.ts';
-import { missingFlags } from './consent.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
 /** Reports the nodes that had not joined when a recovery stopped waiting for them. */

@@ -1,4 +1,5 @@
 import type { Options } from '../../cli/options.ts';
+import { hasConsent } from '../../core/consent.ts';
 import { toServerId } from '../../core/restate/values.ts';
 import { restateDeps } from '../../engines/connection.ts';
 import { rebuildMetastoreCommand } from '../../verbs/rebuild-metastore/command.ts';
@@ -58,12 +59,10 @@ function addForced(plan: RegistersPlan, { logId: id, nodes, last }: EndLogState)
     return { tail: cut ?? segments.at(-1)?.start ?? last.base, possiblyLost };
   };
   const own = plan.logs.find((log) => log.logId === logId);
-  const affected = plan.logs.filter(
-    (log) => log !== own && plan.needs.includes(`--accept-loss ${log.logId}`),
-  );
+  const affected = plan.logs.filter((log) => log !== own && hasConsent(plan.needs, 'accept-loss', log.logId));
   const forced = {
     lost: nodes
-      .filter(({ name }) => plan.given.includes(`--lost ${name}`))
+      .filter(({ name }) => hasConsent(plan.given, 'lost', name))
       .map((node) => ({ id: toServerId(node.id), name: node.name })),
     ...(own && describeEnd(own)),
     otherLogs: affected.map((log) => ({ logId: log.logId, ...describeEnd(log) })),

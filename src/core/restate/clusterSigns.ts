@@ -1,3 +1,5 @@
+import { type ConsentFlag, encodeConsent } from '../consent.ts';
+
 /** Decides which signs of life of earlier clusters prevent a restore. Pure. */
 
 export interface ClusterSign {
@@ -15,11 +17,7 @@ export interface Judgement {
   /** The signs that no consent overrides. */
   readonly obstacles: readonly string[];
   /** The other signs, each with the consent that it needs. */
-  readonly doubts: readonly { readonly problem: string; readonly need: string }[];
-}
-
-export function acceptRunning(fingerprint: string): string {
-  return `--accept-running ${fingerprint}`;
+  readonly doubts: readonly { readonly problem: string; readonly need: ConsentFlag }[];
 }
 
 /**
@@ -44,6 +42,9 @@ export function judgeSigns(signs: readonly ClusterSign[], replaced: readonly str
     obstacles: signs.filter(isProof).map(describe),
     doubts: signs
       .filter((sign) => !isProof(sign))
-      .map((sign) => ({ problem: describe(sign), need: acceptRunning(sign.fingerprint) })),
+      .map((sign) => ({
+        problem: describe(sign),
+        need: encodeConsent({ kind: 'accept-running', subject: sign.fingerprint }),
+      })),
   };
 }

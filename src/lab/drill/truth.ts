@@ -1,8 +1,8 @@
 import { type Span, spanAt, union } from '../../core/archive.ts';
+import { hasConsent } from '../../core/consent.ts';
 import { assertNever } from '../../core/errors.ts';
 import { type Interval, isWithin } from '../../core/evidence.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import { isLossAccepted } from '../../plans/consent.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
@@ -32,7 +32,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'restore':
     case 'retire':
     case 'end-log':
-      return isLossAccepted(plan) ? 'unproven' : 'proven';
+      return hasConsent(plan.given, 'accept-loss') ? 'unproven' : 'proven';
     case 'restore-registers':
     case 'reconfigure':
     case 'fence':

@@ -1,9 +1,9 @@
 import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
+import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
 import type { PlacedMember } from '../../core/placement/members.ts';
 import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
 import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin.ts';
 import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
-import { OLD_METASTORE_DESTROYED } from '../consent.ts';
 import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
 
 /** The existing members, the survivor from which the new cluster is created, and the target number of members. */
@@ -109,9 +109,9 @@ export function describeSurvivor<Registers>(
 }
 
 /** Returns the problems that the operator should know about before confirming. */
-export function problemsOfMaking(made: NewMetaStore, given: readonly string[]): string[] {
+export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag[]): string[] {
   return [
-    ...(given.includes(OLD_METASTORE_DESTROYED) ? [] : livingMajority(made)),
+    ...(hasConsent(given, 'old-metastore-destroyed') ? [] : livingMajority(made)),
     // An unusable survivor may hold data that exists nowhere else.
     ...made.survivors.flatMap(({ name, engine, problems }) =>
       engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],

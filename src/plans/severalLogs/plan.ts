@@ -45,7 +45,7 @@ export function planSeveral<P extends LogPlan>({
   logs,
   unplanned = [],
 }: SeveralLogsInput<P>): SeveralLogsPlan<P> {
-  const union = (pick: (plan: P) => readonly string[]) => [...new Set(logs.flatMap(pick))];
+  const union = <T>(pick: (plan: P) => readonly T[]) => [...new Set(logs.flatMap(pick))];
   const has = (decision: SeveralLogsPlan['decision']) => logs.some((plan) => plan.decision === decision);
   const isRefused = has('refuse') || unplanned.length > 0;
   return withPlanId<Omit<SeveralLogsPlan<P>, 'planId'>>({

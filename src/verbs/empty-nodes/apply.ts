@@ -1,5 +1,6 @@
 import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
+import { missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
@@ -112,8 +113,8 @@ function describeNode({ cluster }: EmptyNodesPlan, node: PlannedNode): string {
 }
 
 function emptyNodesText(plan: EmptyNodesPlan): string {
-  const { nodes, dataUntil, problems, needs, given, decision } = plan;
-  const missing = needs.filter((flag) => !given.includes(flag));
+  const { nodes, dataUntil, problems, decision } = plan;
+  const missing = missingFlags(plan);
   return listOf(
     titleOf(plan, 'empty the nodes for a restore'),
     dataUntil !== undefined && `The repository has the data of this cluster up to ${momentText(dataUntil)}.`,

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
+import { planConsents } from '../../core/consent.ts';
 import { listed } from '../../core/logNames.ts';
 import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/remains.ts';
 import { listOf, momentText } from '../../core/text.ts';
@@ -46,7 +47,8 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
   const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied);
   // No consent overrides an obstacle.
   const asked = obstacles.length > 0 ? [] : nodes.map(({ name }) => name);
-  const given = asked.filter((name) => consented.has(name));
+  const risks = asked.map((subject) => ({ kind: 'set-aside', subject }) as const);
+  const { needs, given } = planConsents(risks, ({ subject }) => consented.has(subject));
   const isRefused = obstacles.length > 0 || given.length < asked.length;
   const unheard = remains.nodes.filter(({ holds }) => holds === 'unknown').map(({ name }) => name);
   return {
@@ -56,8 +58,8 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
     ...omitUndefined({ dataUntil: backedUp.dataUntil }),
     nodes,
     startsNodes: state.storeKind === 'builtin',
-    needs: asked.map(toConsent),
-    given: given.map(toConsent),
+    needs,
+    given,
     decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
     problems: obstacles.length > 0 ? obstacles : listRisks(state, nodes),
     assumptions: listOf(
@@ -65,10 +67,6 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
       unheard.length > 0 && `${listed(unheard)} could not be examined, and will not be changed.`,
     ),
   };
-}
-
-function toConsent(name: string): string {
-  return `--set-aside ${name}`;
 }
 
 function planNode(

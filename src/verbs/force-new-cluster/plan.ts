@@ -1,4 +1,5 @@
 import { identityOf } from '../../core/chain.ts';
+import { encodeConsent, hasConsent } from '../../core/consent.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { assessPlacement, type PlacedMember } from '../../core/placement/members.ts';
@@ -6,7 +7,6 @@ import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolera
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { listOf } from '../../core/text.ts';
 import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
-import { OLD_METASTORE_DESTROYED } from '../../plans/consent.ts';
 import {
   describeMember,
   describeSurvivor,
@@ -17,7 +17,7 @@ import {
   problemsOfMaking,
 } from '../../plans/newMetaStore/plan.ts';
 import type { Draft } from '../../plans/plan.ts';
-import type { PlanInput } from '../rebuild-metastore/index.ts';
+import { listGiven, type PlanInput } from '../rebuild-metastore/index.ts';
 import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';
@@ -56,11 +56,14 @@ export function draftForceNewCluster(
   const needs = [
     ...new Set([
       ...rebuild.logs.flatMap((log) => log.needs),
-      ...(mayServeElsewhere({ members, start }).length > 0 ? [OLD_METASTORE_DESTROYED] : []),
+      ...(mayServeElsewhere({ members, start }).length > 0
+        ? [encodeConsent({ kind: 'old-metastore-destroyed' })]
+        : []),
     ]),
   ];
-  const given = givenIn(consent);
-  const isConsented = !needs.includes(OLD_METASTORE_DESTROYED) || given.includes(OLD_METASTORE_DESTROYED);
+  const given = listGiven(consent);
+  const isConsented =
+    !hasConsent(needs, 'old-metastore-destroyed') || hasConsent(given, 'old-metastore-destroyed');
   const body: Body = {
     schemaVersion: 1 as const,
     kind: 'force-new-cluster' as const,
@@ -129,15 +132,6 @@ function findStale({ contents }: FoundSurvivor, rebuild: RebuildPlan): ForceNewC
     const segmentsUnknown = log.segments.filter(({ logletId }) => !known.has(logletId)).length;
     return segmentsUnknown === 0 ? [] : [{ logId: log.logId, knew: held?.version ?? null, segmentsUnknown }];
   });
-}
-
-function givenIn(consent: Consent): string[] {
-  return listOf(
-    ...[...consent.acceptLoss].sort().map((log) => `--accept-loss ${log}`),
-    ...[...consent.acceptUnproven].sort().map((log) => `--accept-unproven ${log}`),
-    ...(consent.oldMetaStoreDestroyed ? [OLD_METASTORE_DESTROYED] : []),
-    consent.repositoryDestroyed === true && '--repository-destroyed',
-  );
 }
 
 type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assumptions'>;

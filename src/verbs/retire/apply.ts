@@ -1,3 +1,4 @@
+import { type ConsentFlag, hasConsent, listSubjects } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -8,7 +9,6 @@ import { type Cluster, logContext, requireRegister } from '../../engines/native/
 import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { givenValues } from '../../plans/consent.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
@@ -77,7 +77,7 @@ async function assertHolds(
   plan: RetirePlan,
   staying?: ReadonlySet<ServerId>,
 ): Promise<Observation> {
-  const acceptLoss = givenValues(plan, '--accept-loss') as Set<LogId>;
+  const acceptLoss = listSubjects(plan.given, 'accept-loss') as Set<LogId>;
   const consent = { acceptLoss, destroyed: plan.destroyed };
   const observed = await observeRetire(cluster, plan.server, consent);
   const now = planRetire({ ...observed, ...(staying && { staying }) });
@@ -169,10 +169,10 @@ export const retireKind: PlanKind<RetirePlan> = {
 };
 
 /** Suggests the option that loses no data first, and then the conditions for the alternative. */
-function suggestNext({ server, needs }: RetirePlan, missing: readonly string[]): string {
+function suggestNext({ server, needs }: RetirePlan, missing: readonly ConsentFlag[]): string {
   const copies = `\`vlog-dr repair --replace ${server} --apply\` copies the entries that only ${server} holds`;
-  const saves = needs.includes('--destroyed') ? `Start ${server}: ${copies}` : copies;
-  const otherwise = missing.includes('--destroyed')
+  const saves = hasConsent(needs, 'destroyed') ? `Start ${server}: ${copies}` : copies;
+  const otherwise = hasConsent(missing, 'destroyed')
     ? `Only if every disk of ${server} is destroyed, add ${missing.join(' ')}.`
     : `To give up those positions, add ${missing.join(' ')}.`;
   return `${saves}; then plan again. ${otherwise}`;

@@ -10,6 +10,7 @@ import {
   serverIdSchema,
   storeIdSchema,
 } from '../../core/codec/common.ts';
+import { planConsents } from '../../core/consent.ts';
 import { describeRule } from '../../core/durability.ts';
 import { canContinue, logServerRules } from '../../core/ensemble.ts';
 import type { Copy, Observation, ServerAnswer } from '../../core/evidence.ts';
@@ -85,9 +86,12 @@ export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
   const status = answer?.kind === 'answered' && !answer.offline ? answer.status : undefined;
   const stores = storesToRecord(observation, server, answer, consent.destroyed);
   const logs = observation.registers.map(({ chain }) => viewLog(input, chain, stores));
-  const needs = listNeeds(logs, status === undefined);
-  const given = needs.filter((flag) =>
-    flag === '--destroyed' ? consent.destroyed : consent.acceptLoss.has(flag.split(' ')[1] as LogId),
+  const losses = logs.map(
+    ({ logId, onlyHere }) => onlyHere.length > 0 && ({ kind: 'accept-loss', subject: logId } as const),
+  );
+  const { needs, given } = planConsents(
+    [status === undefined && ({ kind: 'destroyed' } as const), ...losses],
+    (risk) => (risk.kind === 'destroyed' ? consent.destroyed : consent.acceptLoss.has(risk.subject)),
   );
   const blockers = [
     ...findBlockers(input, seen, logs),
@@ -202,11 +206,6 @@ function findCopies({ observation }: RetirePlanInput, segment: Segment): Copy[] 
       .filter(({ descriptor, later }) => descriptor.logletId === segment.logletId && (isMember || later))
       .map((state) => ({ serverId, storeId, offline: false, state }));
   });
-}
-
-function listNeeds(logs: readonly LogView[], isSilent: boolean): string[] {
-  const losing = logs.filter((log) => log.onlyHere.length > 0).map((log) => `--accept-loss ${log.logId}`);
-  return isSilent ? ['--destroyed', ...losing] : losing;
 }
 
 function findBlockers(

@@ -1,6 +1,7 @@
 import { positionsIn, type Span, within, without } from '../../archive.ts';
 import { consentArgs, type NextCommand, nextCommand } from '../../commandLine.ts';
 import { largest } from '../../compare.ts';
+import { encodeConsent } from '../../consent.ts';
 import { isRunningUnseen } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
@@ -104,7 +105,9 @@ export function isLost({ wouldReturn, accepted }: MissingInterval): boolean {
 /** Builds one command that accepts the losses of all affected logs, by naming each log or with `all`. */
 export function acceptingLosses(logs: readonly LogState[]): NextCommand {
   const losing = logs.filter((log) => log.register !== undefined && findGaps(log, isLost) !== undefined);
-  const consents = consentArgs(losing.map(({ logId }) => `--accept-loss ${logId}`));
+  const consents = consentArgs(
+    losing.map(({ logId }) => encodeConsent({ kind: 'accept-loss', subject: logId })),
+  );
   return nextCommand('verify', '--apply', ...consents);
 }
 

@@ -1,3 +1,4 @@
+import { hasConsent } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
@@ -32,7 +33,7 @@ export function assumptions(
     ...unread(observation),
     ...repositoryIsOurs(observation),
     ...repositoryIsCurrent(fenced, observation),
-    logs.some((log) => log.needs.includes('--old-metastore-destroyed')) &&
+    logs.some((log) => hasConsent(log.needs, 'old-metastore-destroyed')) &&
       'The old MetaStore, and every client that could write to it, is destroyed or isolated.',
     consent.repositoryDestroyed &&
       logs.some((log) => log.repositoryMissing !== undefined) &&

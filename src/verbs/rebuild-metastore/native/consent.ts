@@ -1,6 +1,7 @@
+import { type ConsentFlag, encodeConsent, type Risk } from '../../../core/consent.ts';
 import { canHostSuccessor } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
-import type { LogId, ServerId } from '../../../core/ids.ts';
+import type { ServerId } from '../../../core/ids.ts';
 import { storesNamed, storesRetired } from '../../../core/membership.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { EndOfChain } from '../../../core/reconstruct/end.ts';
@@ -8,23 +9,24 @@ import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/
 import { chainsOf, once } from '../../../core/reconstruct/order.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
+import { listOf } from '../../../core/text.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
-export function consentNeeded(rebuilt: Reconstruction, observation: Observation): string[] {
+export function consentNeeded(rebuilt: Reconstruction, observation: Observation): ConsentFlag[] {
   const kinds = new Set(rebuilt.problems.map((problem) => problem.kind));
-  const needs: string[] = [];
+  const needs: Risk[] = [];
   if (kinds.has('not sealable') || kinds.has('successor named, not found'))
-    needs.push(`--accept-loss ${rebuilt.logId}`);
+    needs.push({ kind: 'accept-loss', subject: rebuilt.logId });
   // An operator who chose a side has already consented by naming it.
   const others = [...kinds].filter(
     (kind) => !['not sealable', 'successor named, not found', 'side chosen'].includes(kind),
   );
-  if (others.length > 0) needs.push(`--accept-unproven ${rebuilt.logId}`);
+  if (others.length > 0) needs.push({ kind: 'accept-unproven', subject: rebuilt.logId });
   const ofLog = { unfenced: unfencedIn(observation), chains: chainsOf(observation, rebuilt.logId) };
   if (rebuilt.end !== undefined && oldControlPlaneCouldExtend(rebuilt.end, ofLog))
-    needs.push('--old-metastore-destroyed');
-  return needs;
+    needs.push({ kind: 'old-metastore-destroyed' });
+  return needs.map(encodeConsent);
 }
 
 /**
@@ -59,11 +61,14 @@ function oldControlPlaneCouldExtend(
   });
 }
 
-export function isGiven(flag: string, consent: Consent): boolean {
-  const [name, log] = flag.split(' ');
-  if (name === '--accept-loss') return consent.acceptLoss.has(log as LogId);
-  if (name === '--accept-unproven') return consent.acceptUnproven.has(log as LogId);
-  return consent.oldMetaStoreDestroyed;
+/** The operator's statements as consent flags. */
+export function listGiven(consent: Consent): ConsentFlag[] {
+  return listOf<Risk>(
+    ...[...consent.acceptLoss].sort().map((subject): Risk => ({ kind: 'accept-loss', subject })),
+    ...[...consent.acceptUnproven].sort().map((subject): Risk => ({ kind: 'accept-unproven', subject })),
+    consent.oldMetaStoreDestroyed && { kind: 'old-metastore-destroyed' },
+    consent.repositoryDestroyed === true && { kind: 'repository-destroyed' },
+  ).map(encodeConsent);
 }
 
 /** Returns the consents that were given when the plan was made. */

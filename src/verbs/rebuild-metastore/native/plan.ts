@@ -1,5 +1,6 @@
 import { digestOf } from '../../../core/canonical.ts';
 import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/chain.ts';
+import { missingFlags } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { outdated } from '../../../core/findings/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
@@ -13,7 +14,7 @@ import { logsIn, type Reconstruction, reconstructLog } from '../../../core/recon
 import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type AssumingLog, assumptions, staleRepository, trustedTrim } from './assumptions.ts';
-import { consentNeeded, describeSegments, describeServer, distinctSets, isGiven } from './consent.ts';
+import { consentNeeded, describeSegments, describeServer, distinctSets, listGiven } from './consent.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /**
@@ -189,7 +190,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
   // No consent can override a contradiction, and none is needed for a log that is left unchanged.
   const isOpen = rebuilt.verdict !== 'contradiction' && hasLoglets(rebuilt);
   const needs = isOpen ? consentNeeded(rebuilt, observation) : [];
-  const missing = needs.filter((flag) => !isGiven(flag, consent));
+  const missing = needs.length === 0 ? [] : missingFlags({ needs, given: listGiven(consent) });
   return {
     logId: rebuilt.logId,
     verdict: rebuilt.verdict,

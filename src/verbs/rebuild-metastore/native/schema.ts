@@ -13,6 +13,7 @@ import {
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../../core/codec/shapes.ts';
+import { consentFlagSchema } from '../../../core/consent.ts';
 import { sideSchema } from '../../../core/reconstruct/holdings.ts';
 import { planHead, plannedResult } from '../../../plans/plan.ts';
 
@@ -77,7 +78,7 @@ const logPlanSchema = z.strictObject({
   /** Present if the chain does not fit into the MetaStore. It explains how to continue without giving up entries. */
   tooLarge: z.string().exactOptional(),
   /** The flags that are required to apply the plan for this log. */
-  needs: z.array(z.string()),
+  needs: z.array(consentFlagSchema),
   orphans: z.array(
     z.strictObject({
       logletId: logletIdSchema,

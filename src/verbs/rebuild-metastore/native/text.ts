@@ -2,6 +2,7 @@ import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
+import { toArguments } from '../../../core/consent.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
@@ -117,7 +118,7 @@ function briefText(log: LogPlan): string {
       'Its chain does not fit into the MetaStore; `--verbose` shows the remedies.',
     lost !== undefined && `Some of its entries are ${lost}; \`--verbose\` lists them.`,
     wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`,
-    needs.length > 0 && `Needs ${needs.map((flag) => flag.replace(` ${log.logId}`, '')).join(', ')}.`,
+    needs.length > 0 && `Needs ${needs.map((flag) => toArguments(flag)[0]).join(', ')}.`,
   ).join(' ');
 }
 

@@ -1,3 +1,4 @@
+import type { Risk } from '../../../core/consent.ts';
 import { type LogId, logId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
@@ -25,17 +26,21 @@ export function consentNeeded(
   rebuilt: RebuiltSet,
   observation: RestateObservation,
   newEtcd?: NewEtcd,
-): string[] {
+): Risk[] {
   const needs = rebuilt.logs.flatMap(({ logId, problems }) =>
-    listOf(
-      problems.some(({ weighs }) => weighs === 'loss') && `--accept-loss ${logId}`,
-      problems.some(({ weighs }) => weighs === 'unproven') && `--accept-unproven ${logId}`,
+    listOf<Risk>(
+      problems.some(({ weighs }) => weighs === 'loss') && { kind: 'accept-loss', subject: `${logId}` },
+      problems.some(({ weighs }) => weighs === 'unproven') && {
+        kind: 'accept-unproven',
+        subject: `${logId}`,
+      },
     ),
   );
-  needs.push(...lostByName(observation, rebuilt).map((name) => `--lost ${name}`));
-  if (rebuilt.unknowns.some(({ guessed }) => guessed)) needs.push('--accept-unproven cluster');
+  for (const subject of lostByName(observation, rebuilt)) needs.push({ kind: 'lost', subject });
+  if (rebuilt.unknowns.some(({ guessed }) => guessed))
+    needs.push({ kind: 'accept-unproven', subject: 'cluster' });
   const mayReturn = newEtcd !== undefined && mayServeElsewhere(newEtcd).length > 0;
-  if (mayReturn || oldStoreCouldReturn(rebuilt, observation)) needs.push('--old-metastore-destroyed');
+  if (mayReturn || oldStoreCouldReturn(rebuilt, observation)) needs.push({ kind: 'old-metastore-destroyed' });
   return needs;
 }
 
@@ -71,17 +76,16 @@ function oldStoreCouldReturn(
 
 /** `all` covers every log, but not the guesses for the cluster. A node can be given by its name or its id. */
 export function isGiven(
-  flag: string,
+  { kind, subject }: Risk,
   { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed }: RegistersConsent,
   nodes: RebuiltSet['nodes'],
 ): boolean {
-  const [name, what = ''] = flag.split(' ');
-  if (name === '--accept-loss') return acceptLoss.has(what) || acceptLoss.has('all');
-  if (name === '--accept-unproven')
-    return acceptUnproven.has(what) || (what !== 'cluster' && acceptUnproven.has('all'));
-  if (name === '--lost')
-    return nodes.some((node) => node.name === what && (lost?.has(what) || lost?.has(toServerId(node.id))));
-  return oldMetaStoreDestroyed;
+  if (kind === 'accept-loss') return acceptLoss.has(subject) || acceptLoss.has('all');
+  if (kind === 'accept-unproven')
+    return acceptUnproven.has(subject) || (subject !== 'cluster' && acceptUnproven.has('all'));
+  if (kind === 'lost')
+    return nodes.some(({ id, name }) => name === subject && (lost?.has(name) || lost?.has(toServerId(id))));
+  return kind === 'old-metastore-destroyed' && oldMetaStoreDestroyed;
 }
 
 /** Describes one log of a rebuilt set, for the text output and for `--json`. */

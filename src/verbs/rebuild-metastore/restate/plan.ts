@@ -1,5 +1,6 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { hasConsent, planConsents } from '../../../core/consent.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { compareWithBackups } from '../../../core/restate/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/giveUp.ts';
@@ -56,8 +57,8 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const registers = written.map((register) => plannedRegister(register, values, observation));
   const verdict = verdictOfSet(rebuilt);
   // No consent can override a contradiction.
-  const needs = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
-  const given = needs.filter((flag) => isGiven(flag, consent, rebuilt.nodes));
+  const risks = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
+  const { needs, given } = planConsents(risks, (risk) => isGiven(risk, consent, rebuilt.nodes));
   const guessed = guessedSequencers(rebuilt.logs);
   const { kind, state, detail } = observation.store;
   const body: Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions' | 'decision' | 'problems'> = {
@@ -247,7 +248,7 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
       'The replication that you specified is the one that these loglets had.',
     ...(plan.newEtcd === undefined ? [] : etcdAssumptions(plan.newEtcd)),
     plan.newEtcd === undefined &&
-      plan.given.includes('--old-metastore-destroyed') &&
+      hasConsent(plan.given, 'old-metastore-destroyed') &&
       'The unreachable nodes never return with their copy of the old store: you move it aside before starting them.',
   );
 }

@@ -1,3 +1,4 @@
+import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
@@ -6,7 +7,6 @@ import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/survivors.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
 import type { RestateDeps, RestateExtra } from '../../../engines/restate/observe/observe.ts';
-import { givenValues, missingFlags, OLD_METASTORE_DESTROYED } from '../../../plans/consent.ts';
 import { releasedUnknownCode } from '../../../plans/earlierPlans.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
@@ -56,10 +56,10 @@ export async function replanAndSave(
 
 export function readConsent(plan: RegistersPlan): RegistersConsent {
   return {
-    acceptLoss: givenValues(plan, '--accept-loss'),
-    acceptUnproven: givenValues(plan, '--accept-unproven'),
-    lost: givenValues(plan, '--lost'),
-    oldMetaStoreDestroyed: plan.given.includes(OLD_METASTORE_DESTROYED),
+    acceptLoss: listSubjects(plan.given, 'accept-loss'),
+    acceptUnproven: listSubjects(plan.given, 'accept-unproven'),
+    lost: listSubjects(plan.given, 'lost'),
+    oldMetaStoreDestroyed: hasConsent(plan.given, 'old-metastore-destroyed'),
   };
 }
 

@@ -1,6 +1,7 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { largest } from '../../../core/compare.ts';
+import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
@@ -13,7 +14,6 @@ import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { sealLast } from '../../../log/client/reconfigure/seal.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
-import { isLossAccepted, missingFlags } from '../../../plans/consent.ts';
 import { type Applying, exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
@@ -48,7 +48,7 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
         describe: `Seal loglet ${plan.logletId} on ${answering.join(', ') || 'any server that returns'}, so that it accepts no more appends.`,
         run: seal,
       }),
-      isLossAccepted(plan) && {
+      hasConsent(plan.given, 'accept-loss') && {
         name: 'record the loss',
         describe: `Record in the chain that acknowledged entries starting at ${plan.tail} may be missing.`,
         isNeeded: () => sealed.value.lossFrom !== undefined,
@@ -92,7 +92,8 @@ async function observeAgain({ cluster, plan }: Applying<SealPlan>): Promise<Seal
 async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const { cluster, plan } = input;
   const { chain, segment, place, backedUp } = await observeAgain(input);
-  if (isLossAccepted(plan) && segment.loss === undefined) await assertNotAlive(cluster, segment.nodeset);
+  if (hasConsent(plan.given, 'accept-loss') && segment.loss === undefined)
+    await assertNotAlive(cluster, segment.nodeset);
   const { copies } = await openLoglet(segment, cluster.logServers).seal(chain.generation);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const whole = answers.map((answer) => answer.serverId);
@@ -113,11 +114,11 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   if (inferred.kind === 'tail') {
     if (findRolledBackTail(segment, answers, known) === undefined)
       return { ...base, tail: inferred.tail, committed: inferred.committed };
-    if (!isLossAccepted(plan))
+    if (!hasConsent(plan.given, 'accept-loss'))
       throw new DrError('E_PLAN_OUT_OF_DATE', {
         message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed at ${inferred.tail}, but entries up to ${known} were committed. No entry and no register was changed.`,
       });
-  } else if (!isLossAccepted(plan))
+  } else if (!hasConsent(plan.given, 'accept-loss'))
     throw new DrError('E_UNSEALABLE', {
       message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not a seal quorum, so some acknowledged entries may exist only on the unreachable servers. No entry and no register was changed. To resolve this, bring back any of these: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
@@ -178,7 +179,8 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
   summary: sealSummary,
   isClean,
   text: sealText,
-  exitCode: (plan) => (plan.sealable && !isLossAccepted(plan) ? exitByDecision(plan) : EXIT.attention),
+  exitCode: (plan) =>
+    plan.sealable && !hasConsent(plan.given, 'accept-loss') ? exitByDecision(plan) : EXIT.attention,
   refuseUnlessApplicable,
   apply: async (plan, { cluster, journal }) => {
     const result = await applySeal({ cluster, plan, journal });
@@ -197,7 +199,7 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
 
 function refuseUnlessApplicable(plan: SealPlan): void {
   const missing = missingFlags(plan);
-  if (plan.decision === 'refuse' && missing.includes('--metastore-down'))
+  if (plan.decision === 'refuse' && hasConsent(missing, 'metastore-down'))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: `${plan.problems.join(' ')} Nothing was changed.`,
       hint: 'Bring the MetaStore back, or seal anyway with --metastore-down.',

@@ -12,6 +12,7 @@ import {
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { largest, smallest } from '../../../core/compare.ts';
+import { planConsents, type Risk } from '../../../core/consent.ts';
 import { describeRule } from '../../../core/durability.ts';
 import { logServerRules } from '../../../core/ensemble.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
@@ -141,9 +142,8 @@ interface SealPlanInput {
 export function draftSeal({ cluster, state, consent }: SealPlanInput): Draft<SealPlan> {
   const { chain, segment, place, metaStore, members } = state;
   const analysis = analyze(state);
-  const needs = listNeeds(state, analysis);
-  const given = needs.filter((flag) =>
-    flag === '--metastore-down' ? consent.metaStoreDown : consent.acceptLoss.has(chain.logId),
+  const { needs, given } = planConsents(listRisks(state, analysis), ({ kind }) =>
+    kind === 'metastore-down' ? consent.metaStoreDown : consent.acceptLoss.has(chain.logId),
   );
   return {
     schemaVersion: 1,
@@ -225,11 +225,11 @@ function needsLossRecord({ place, segment }: SealState, { sealable, rolledBackTo
   return place === 'last' && (!sealable || rolledBackTo !== undefined) && segment.loss === undefined;
 }
 
-function listNeeds(state: SealState, analysis: Analysis): string[] {
-  return listOf(
-    state.place === 'last' && !state.metaStore.writable && '--metastore-down',
+function listRisks(state: SealState, analysis: Analysis): Risk[] {
+  return listOf<Risk>(
+    state.place === 'last' && !state.metaStore.writable && { kind: 'metastore-down' },
     // If the log could not continue afterwards, there is no reason to accept a loss.
-    needsLossRecord(state, analysis) && state.canGoOn && `--accept-loss ${state.chain.logId}`,
+    needsLossRecord(state, analysis) && state.canGoOn && { kind: 'accept-loss', subject: state.chain.logId },
   );
 }
 

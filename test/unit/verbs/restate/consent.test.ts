@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { consentFlagSchema, decodeConsent } from '../../../../src/core/consent.ts';
 import { isGiven } from '../../../../src/verbs/rebuild-metastore/restate/consent.ts';
 import { node } from '../../../support/restate/evidence.ts';
 
@@ -6,7 +7,11 @@ const nodes = [1, 2, 3].map((id) => node(id));
 const given = (flag: string, ...words: readonly string[]) => {
   const accepted = new Set(words);
   const consent = { acceptLoss: accepted, acceptUnproven: accepted, lost: accepted };
-  return isGiven(flag, { ...consent, oldMetaStoreDestroyed: false }, nodes);
+  return isGiven(
+    decodeConsent(consentFlagSchema.parse(flag)),
+    { ...consent, oldMetaStoreDestroyed: false },
+    nodes,
+  );
 };
 
 test('`all` accepts a risk for every log, but not unproven cluster metadata', () => {

@@ -12,6 +12,7 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../../core/codec/common.ts';
+import { planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
 import { listOf } from '../../../../core/text.ts';
@@ -139,9 +140,10 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
       ),
   ];
   const losing = helped.filter(({ left, place }) => left.length > 0 || place === 'last');
-  const flag = `--accept-loss ${logId}`;
-  const needs = problems.length === 0 && losing.length > 0 ? [flag] : [];
-  const given = needs.length > 0 && acceptLoss.has(logId) ? [flag] : [];
+  const { needs, given } = planConsents(
+    [problems.length === 0 && losing.length > 0 && { kind: 'accept-loss', subject: logId }],
+    () => acceptLoss.has(logId),
+  );
   const isRefused = problems.length > 0 || given.length < needs.length;
   return {
     schemaVersion: 1,

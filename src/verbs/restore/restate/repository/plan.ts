@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, pointIdSchema, positionSchema } from '../../../../core/codec/common.ts';
+import { encodeConsent } from '../../../../core/consent.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
-import { acceptRunning, type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
+import { type ClusterSign, judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import {
   type Candidate,
   findIncompatibilities,
@@ -152,7 +153,7 @@ interface Request {
     | undefined;
 }
 
-export const ACCEPT_UNPROVEN = '--accept-unproven cluster';
+export const ACCEPT_UNPROVEN = encodeConsent({ kind: 'accept-unproven', subject: 'cluster' });
 
 /** Plans the restore of a cluster onto empty nodes. Pure. */
 export function draftRestoreCluster(
@@ -182,7 +183,7 @@ export function draftRestoreCluster(
   );
   const accepted = listOf(
     request.acceptUnproven && ACCEPT_UNPROVEN,
-    ...request.acceptRunning.map(acceptRunning),
+    ...request.acceptRunning.map((subject) => encodeConsent({ kind: 'accept-running', subject })),
   );
   const given = needs.filter((need) => accepted.includes(need));
   const usable = target.nodes.filter(({ state }) => state === 'empty' || state === 'stopped');

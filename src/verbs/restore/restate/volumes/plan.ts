@@ -6,6 +6,7 @@ import {
   positionSchema,
   serverIdSchema,
 } from '../../../../core/codec/common.ts';
+import { planConsents } from '../../../../core/consent.ts';
 import { canExtend } from '../../../../core/restate/endLog.ts';
 import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
@@ -120,8 +121,9 @@ export function draftRestore(
     ...takenIn(observed),
   ];
   const serving = observed.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
-  const needs = serving.length > 0 ? ['--accept-loss all'] : [];
-  const given = needs.filter(() => acceptLoss.has('all'));
+  const { needs, given } = planConsents([serving.length > 0 && { kind: 'accept-loss', subject: 'all' }], () =>
+    acceptLoss.has('all'),
+  );
   return {
     schemaVersion: 1,
     kind: 'restore-registers',

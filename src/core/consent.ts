@@ -1,0 +1,76 @@
+import { z } from 'zod';
+
+/** The risks that an operator accepts, each with a flag of the same name. `--yes` accepts none of them. */
+
+const WHOLE = ['old-metastore-destroyed', 'repository-destroyed', 'destroyed', 'metastore-down'] as const;
+/** These flags name the log, node or cluster that the consent is for. */
+const NAMING = ['accept-loss', 'accept-unproven', 'accept-running', 'lost', 'set-aside'] as const;
+
+export type Risk =
+  | { readonly kind: (typeof WHOLE)[number]; readonly subject?: undefined }
+  | { readonly kind: (typeof NAMING)[number]; readonly subject: string };
+
+/**
+ * A risk as plans and journals store it, and as the operator types it: `--accept-loss orders`. A plan's id covers this
+ * text. Only this file builds it or takes it apart.
+ */
+export type ConsentFlag = z.infer<typeof consentFlagSchema>;
+
+export const consentFlagSchema = z
+  .string()
+  .refine((text) => parseRisk(text) !== undefined, 'is not a known consent')
+  .brand<'ConsentFlag'>();
+
+export function encodeConsent({ kind, subject }: Risk): ConsentFlag {
+  return (subject === undefined ? `--${kind}` : `--${kind} ${subject}`) as ConsentFlag;
+}
+
+export function decodeConsent(flag: ConsentFlag): Risk {
+  const risk = parseRisk(flag);
+  if (risk === undefined) throw new Error(`${JSON.stringify(flag)} is not a known consent`);
+  return risk;
+}
+
+function parseRisk(text: string): Risk | undefined {
+  const [, name, subject] = /^--(\S+)(?: (.+))?$/s.exec(text) ?? [];
+  const whole = WHOLE.find((kind) => kind === name);
+  const naming = NAMING.find((kind) => kind === name);
+  return subject === undefined ? whole && { kind: whole } : naming && { kind: naming, subject };
+}
+
+export interface Consents {
+  readonly needs: readonly ConsentFlag[];
+  readonly given: readonly ConsentFlag[];
+}
+
+/** The consents of a plan that has these risks. `false` stands for a risk that the plan does not have. */
+export function planConsents<R extends Risk>(
+  risks: readonly (R | false)[],
+  isAccepted: (risk: R) => boolean,
+): Consents {
+  const needed = risks.filter((risk) => risk !== false);
+  return { needs: needed.map(encodeConsent), given: needed.filter(isAccepted).map(encodeConsent) };
+}
+
+/** The flags that the plan requires but that were not given. */
+export function missingFlags({ needs, given }: Consents): ConsentFlag[] {
+  return needs.filter((flag) => !given.includes(flag));
+}
+
+/** Without a `subject`, a consent for any subject counts. */
+export function hasConsent(flags: readonly ConsentFlag[], kind: Risk['kind'], subject?: string): boolean {
+  return flags
+    .map(decodeConsent)
+    .some((risk) => risk.kind === kind && (subject === undefined || risk.subject === subject));
+}
+
+/** The logs, nodes or clusters for which the flags accept this kind of risk. */
+export function listSubjects(flags: readonly ConsentFlag[], kind: Risk['kind']): Set<string> {
+  return new Set(flags.map(decodeConsent).flatMap((risk) => (risk.kind === kind && risk.subject) || []));
+}
+
+/** The arguments that give a consent on the command line. */
+export function toArguments(flag: ConsentFlag): string[] {
+  const { kind, subject } = decodeConsent(flag);
+  return subject === undefined ? [`--${kind}`] : [`--${kind}`, subject];
+}
