@@ -50,6 +50,7 @@ const PURE = [
   'src/config/members.ts',
   'src/engines/metastore/admin.ts',
   'src/engines/restate/format/',
+  'src/plans/logSteps.ts',
   'src/plans/newMetaStore/plan.ts',
   'src/plans/newMetaStore/schema.ts',
   'src/plans/plan.ts',

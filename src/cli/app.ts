@@ -2,7 +2,7 @@ import type { AnyConfig, Config, RepositoryConfig, RestateConfig } from '../conf
 import type { NextCommand } from '../core/commandLine.ts';
 import type { CommandPath } from '../core/commandPaths.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
-import { DrError } from '../core/errors.ts';
+import { refusal } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { Advice } from '../core/text.ts';
 import type { AnyConnection, Connection } from '../engines/connection.ts';
@@ -301,8 +301,8 @@ export async function confirmApply(
   if (app.flags.yes) return 'yes';
   const message = `${what} Type the cluster's name, ${name}, to apply:`;
   if (await app.prompter.typed({ message, word: name, flag: '--yes' })) return 'typed';
-  throw new DrError('E_CONSENT_MISSING', {
-    message: `The name of the cluster was not typed. Nothing was changed.`,
+  throw refusal('E_CONSENT_MISSING', {
+    message: `The name of the cluster was not typed.`,
     hint: `Run it again and type ${name}, or pass --yes.`,
   });
 }

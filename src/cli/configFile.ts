@@ -6,7 +6,7 @@ import type { Context } from '../config/normalize.ts';
 import { nativeOnly, parseConfig } from '../config/parse.ts';
 import { YAML_LIMIT } from '../config/problems.ts';
 import { omitUndefined } from '../core/compare.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, refusal } from '../core/errors.ts';
 import { isThere, readAtMost } from './userFiles.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -73,8 +73,8 @@ async function findFile(given: string | undefined, env: Environment, cwd: string
 async function readConfig(file: string): Promise<string> {
   const text = await readUnlessOversized(file);
   if (text !== undefined) return text;
-  throw new DrError('E_CONFIG', {
-    message: `The configuration ${file} is longer than ${YAML_LIMIT.text}. Nothing was changed.`,
+  throw refusal('E_CONFIG', {
+    message: `The configuration ${file} is longer than ${YAML_LIMIT.text}.`,
     hint: 'Check the path after `--config`, or in VLOG_DR_CONFIG.',
     context: { file },
   });
@@ -86,8 +86,8 @@ async function readUnlessOversized(file: string): Promise<string | undefined> {
   } catch (cause) {
     const code = (cause as NodeJS.ErrnoException).code;
     const isMissing = code === 'ENOENT' || code === 'ENOTDIR';
-    throw new DrError('E_CONFIG', {
-      message: `The configuration ${file} ${isMissing ? 'does not exist' : code === 'EISDIR' ? 'is a directory' : `exists but cannot be read (${code})`}. Nothing was changed.`,
+    throw refusal('E_CONFIG', {
+      message: `The configuration ${file} ${isMissing ? 'does not exist' : code === 'EISDIR' ? 'is a directory' : `exists but cannot be read (${code})`}.`,
       hint:
         isMissing || code === 'EISDIR'
           ? 'Check the path after `--config`, or in VLOG_DR_CONFIG.'
@@ -118,8 +118,8 @@ function resolvePath(base: string, path: string, env: Environment): string {
   const expanded = path.replace(/^~(?=\/|$)|\$\{([^}]*)\}/g, (_, name: string | undefined) => {
     const value = name === undefined ? findHome(env) : env[name];
     if (value) return value;
-    throw new DrError('E_CONFIG', {
-      message: `The path ${path} uses the environment variable ${name}, which is not set. Nothing was changed.`,
+    throw refusal('E_CONFIG', {
+      message: `The path ${path} uses the environment variable ${name}, which is not set.`,
       hint: 'Set the variable, or write the path in full.',
     });
   });

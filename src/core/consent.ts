@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Consent } from './reconstruct/consent.ts';
 
 /** The risks that an operator accepts, each with a flag of the same name. `--yes` accepts none of them. */
 
@@ -73,4 +74,15 @@ export function listSubjects(flags: readonly ConsentFlag[], kind: Risk['kind']):
 export function toArguments(flag: ConsentFlag): string[] {
   const { kind, subject } = decodeConsent(flag);
   return subject === undefined ? [`--${kind}`] : [`--${kind}`, subject];
+}
+
+/** The operator's statements for a native rebuild, as consent flags. */
+export function listGiven(consent: Consent): ConsentFlag[] {
+  const risks: Risk[] = [
+    ...[...consent.acceptLoss].sort().map((subject): Risk => ({ kind: 'accept-loss', subject })),
+    ...[...consent.acceptUnproven].sort().map((subject): Risk => ({ kind: 'accept-unproven', subject })),
+  ];
+  if (consent.oldMetaStoreDestroyed) risks.push({ kind: 'old-metastore-destroyed' });
+  if (consent.repositoryDestroyed === true) risks.push({ kind: 'repository-destroyed' });
+  return risks.map(encodeConsent);
 }

@@ -1,5 +1,29 @@
 import { ERROR_CATALOGUE, type ErrorCode } from './errorCatalogue.ts';
 
+/** The statement that a failed call changed nothing. A run omits it if its earlier steps did change something. */
+export class NoChange {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+export const NOTHING_CHANGED = new NoChange('Nothing was changed.');
+export const NOTHING_WRITTEN = new NoChange('Nothing was written.');
+
+/** A sentence that says what is true of the data after a failure. */
+export type Effect = NoChange | string;
+
+interface Details {
+  readonly message: string;
+  /** Follows the message. */
+  readonly effect?: Effect;
+  readonly hint?: string;
+  readonly context?: Record<string, unknown>;
+  readonly cause?: unknown;
+}
+
 /**
  * An error that stops a command. It tells the user what happened, the state of the data, and what to do next. An
  * unhealthy cluster is reported as a finding instead, and a bug in vlog-dr as an assertion failure.
@@ -7,22 +31,29 @@ import { ERROR_CATALOGUE, type ErrorCode } from './errorCatalogue.ts';
 export class DrError extends Error {
   readonly code: ErrorCode;
   readonly title: string;
+  /** The message without its statement that nothing was changed. */
+  readonly problem: string;
   /** What to do next. */
   readonly hint: string;
   /** Machine-readable details. They must never include secrets. */
   readonly context: Readonly<Record<string, unknown>>;
 
-  constructor(
-    code: ErrorCode,
-    details: { message: string; hint?: string; context?: Record<string, unknown>; cause?: unknown },
-  ) {
-    super(details.message, details.cause === undefined ? undefined : { cause: details.cause });
+  constructor(code: ErrorCode, details: Details) {
+    const { message, effect, cause } = details;
+    const said = effect instanceof NoChange ? effect.text : effect;
+    super(said === undefined ? message : `${message} ${said}`, cause === undefined ? undefined : { cause });
+    this.problem = effect instanceof NoChange ? message : this.message;
     this.name = 'DrError';
     this.code = code;
     this.title = ERROR_CATALOGUE[code].title;
     this.hint = details.hint ?? ERROR_CATALOGUE[code].hint;
     this.context = details.context ?? {};
   }
+}
+
+/** Creates the error of a call that changed nothing. */
+export function refusal(code: ErrorCode, details: Omit<Details, 'effect'>): DrError {
+  return new DrError(code, { ...details, effect: NOTHING_CHANGED });
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Chain } from './chain.ts';
 import { encodeRegister } from './codec/chain.ts';
 import { isPlainWithin, jsonBytes } from './codec/plainSize.ts';
-import { DrError } from './errors.ts';
+import { DrError, type Effect } from './errors.ts';
 import type { LogId } from './ids.ts';
 
 /** The largest register that a MetaStore accepts. */
@@ -49,11 +49,12 @@ export function findRoomProblem(chain: Chain, limit: RegisterLimit | undefined):
 }
 
 /** Throws `E_CHAIN_TOO_LARGE` unless the chain can get another segment. `effect` describes the state of the log. */
-export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effect: string): void {
+export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effect: Effect): void {
   const problem = findRoomProblem(chain, limit);
   if (problem === undefined) return;
   throw new DrError('E_CHAIN_TOO_LARGE', {
-    message: `${problem} ${effect}`,
+    message: problem,
+    effect,
     context: { logId: chain.logId, sizeBytes: measureRegister(chain, limit)?.sizeBytes },
   });
 }

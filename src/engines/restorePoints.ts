@@ -1,4 +1,4 @@
-import { DrError } from '../core/errors.ts';
+import { refusal } from '../core/errors.ts';
 import type { LogId, Position } from '../core/ids.ts';
 import type { LogArchive } from '../repository/native/data/logArchive.ts';
 import type { Repository } from '../repository/repository.ts';
@@ -22,8 +22,8 @@ export function ownClusterKey({ config: { cluster } }: AnyConnection): string | 
 /** A point of another engine is restored by that engine's own command. */
 export function requireNative(point: RestorePoint): NativePoint {
   if (point.engine === 'native') return point;
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `Restore point ${point.id} belongs to the Restate cluster ${point.cluster.name}, but the configuration describes a native cluster. Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `Restore point ${point.id} belongs to the Restate cluster ${point.cluster.name}, but the configuration describes a native cluster.`,
   });
 }
 
@@ -43,8 +43,8 @@ export async function restatePoint(connection: RestateConnection, wanted: string
   const point = await points.find(wanted, ownClusterKey(connection));
   if (point.engine === 'restate')
     return { point, repository: points.repository.url, ...(partitionSnapshots && { partitionSnapshots }) };
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `Restore point ${point.id} belongs to the native cluster ${point.cluster.name}, but the configuration describes a Restate cluster. Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `Restore point ${point.id} belongs to the native cluster ${point.cluster.name}, but the configuration describes a Restate cluster.`,
   });
 }
 

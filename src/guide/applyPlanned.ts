@@ -2,13 +2,14 @@ import {
   type ConsentFlag,
   decodeConsent,
   encodeConsent,
+  listGiven,
   missingFlags,
   type Risk,
   toArguments,
 } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
 import { listOf } from '../core/text.ts';
-import { listGiven, readConsent } from '../verbs/rebuild-metastore/native/consent.ts';
+import { readConsent } from '../verbs/rebuild-metastore/native/consent.ts';
 import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';

@@ -1,4 +1,4 @@
-import { DrError } from '../core/errors.ts';
+import { type DrError, refusal } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { codesIn, holds, unmet } from './conditions.ts';
@@ -68,8 +68,8 @@ export function assertFits(playbook: Playbook, assessment: Assessment, others: r
 export function unfit(message: string, assessment: Assessment, playbooks: readonly Playbook[]): DrError {
   const right = fitting(playbooks, assessment).filter((one) => one.severity !== 'planned');
   const [first] = right;
-  return new DrError('E_PLAYBOOK_UNFIT', {
-    message: `${message} Nothing was changed.`,
+  return refusal('E_PLAYBOOK_UNFIT', {
+    message,
     hint:
       first === undefined
         ? assessment.verdict === 'ok'

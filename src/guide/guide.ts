@@ -2,7 +2,7 @@ import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import type { AnyConfig } from '../config/config.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { DrError } from '../core/errors.ts';
+import { refusal } from '../core/errors.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { listOf, momentText } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
@@ -14,6 +14,7 @@ import { type CliRunner, createRunner } from './commandRunner.ts';
 import type { Playbook } from './format.ts';
 import { loadPlaybooks } from './library.ts';
 import type { Guidance } from './results.ts';
+import { runCommand } from './session.ts';
 import { continuePlaybook, startPlaybook } from './start.ts';
 import { summarize } from './summary.ts';
 import { paragraph, playbookText } from './text.ts';
@@ -46,8 +47,8 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   }
   guide.runner.say(situationText(guidance));
   if (assessment.verdict === 'unreachable')
-    throw new DrError('E_UNREACHABLE', {
-      message: `No part of ${config.cluster.name} is reachable, so no playbook can be proposed. Nothing was changed.`,
+    throw refusal('E_UNREACHABLE', {
+      message: `No part of ${config.cluster.name} is reachable, so no playbook can be proposed.`,
       hint: whereNothingAnswers(config),
     });
   const [unfinished] = guidance.open;
@@ -67,7 +68,7 @@ function isNext(
   { open, proposals }: Guidance,
 ): boolean {
   const [run] = open;
-  const old = playbooks.find(({ id }) => run?.command.split(' ').includes(id));
+  const old = playbooks.find(({ id }) => run?.command === runCommand(id));
   const worst = playbooks.find(({ id }) => id === proposals[0]?.playbook);
   if (run === undefined || old === undefined || worst === undefined) return true;
   if (!comesBefore(worst, old, assessment)) return true;
@@ -226,8 +227,8 @@ async function ask(
     flag: '`vlog-dr playbook run ID`',
   });
   if (reply.kind === 'answer' && typeof reply.value === 'string') return reply.value;
-  throw new DrError('E_INTERRUPTED', {
-    message: 'The guide was stopped. Nothing was changed.',
+  throw refusal('E_INTERRUPTED', {
+    message: 'The guide was stopped.',
     hint: 'Run `vlog-dr guide` to start again.',
   });
 }

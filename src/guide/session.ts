@@ -39,7 +39,7 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   const cluster = { id: clusterIdIn(config) ?? 'unknown', name: config.cluster.name };
   const run = await app
     .playbookRuns(config)
-    .open({ command: `playbook run ${playbook.id}`, cluster }, toJson(saved, 2));
+    .open({ command: runCommand(playbook.id), cluster }, toJson(saved, 2));
   return journaled(app, session, run, []);
 }
 
@@ -206,4 +206,9 @@ async function turnBack({ progress, record }: Context, step: Step): Promise<void
   const to = progress.backFrom(step.id);
   if (to === undefined) throw new Error(`nothing before ${step.id} can be asked again`);
   await record(`back to ${to}`, async () => ({ type: 'back', to }));
+}
+
+/** The command under which the journal stores a run of this playbook. */
+export function runCommand(playbookId: string): string {
+  return `playbook run ${playbookId}`;
 }

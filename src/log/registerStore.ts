@@ -76,7 +76,7 @@ export async function readUntilStable(
   }
   throw new PortError('conflict', {
     subject: 'read all registers',
-    message: `they kept changing during ${TRIES} attempts to read them. Nothing was changed`,
+    message: `they kept changing during ${TRIES} attempts to read them`,
     isTransient: true,
   });
 }

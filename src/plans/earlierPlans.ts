@@ -1,4 +1,5 @@
 import { upgradePositions } from '../log/wire/earlierReplies.ts';
+import { decodeLogStep } from './logSteps.ts';
 
 /** Converts the plans and journal results of dda11f9d to the current format. All values are plain JSON. */
 
@@ -48,8 +49,8 @@ export function upgradeStepResult(step: string, results: StepResults, plan: Json
   // This step stored only the name of the file with the registers. It now also stores the plan that they belong to.
   if (step === 'keep' && typeof result === 'string') return { plan, keptAs: result };
   // This step stored nothing, because it always installed the chain that had been planned behind the fence.
-  const logId = /^log (.+): install$/.exec(step)?.[1];
-  if (logId !== undefined && result === undefined) {
+  const { logId, action } = decodeLogStep(step) ?? {};
+  if (action === 'install' && result === undefined) {
     const { logs } = asObject(results.get('observe behind the fence'));
     return asObjects(logs).find((log) => log.logId === logId)?.chain;
   }

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
 import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
 import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
-import { DrError } from '../core/errors.ts';
+import { type DrError, refusal } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
 import { type UpgradedPlan, upgradePlan } from './earlierPlans.ts';
 import type { Plan } from './plan.ts';
@@ -84,16 +84,16 @@ function matchesDigests(
 }
 
 function newerPlan(name: string): DrError {
-  return new DrError('E_UNKNOWN_VERSION', {
-    message: `${name} was written by a newer version of vlog-dr. Nothing was changed.`,
+  return refusal('E_UNKNOWN_VERSION', {
+    message: `${name} was written by a newer version of vlog-dr.`,
     hint: 'Use the version that made the plan, or plan again with this one.',
     context: { file: name },
   });
 }
 
 function badPlan(name: string, problem: string): DrError {
-  return new DrError('E_BAD_PLAN', {
-    message: `${name} is not a plan that can be applied. ${problem} Nothing was changed.`,
+  return refusal('E_BAD_PLAN', {
+    message: `${name} is not a plan that can be applied. ${problem}`,
     context: { file: name },
   });
 }

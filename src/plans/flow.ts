@@ -14,7 +14,7 @@ import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { consentArgs, consentFlags, nextCommand, shellText } from '../core/commandLine.ts';
 import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { DrError } from '../core/errors.ts';
+import { type DrError, refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type Advice, adviceText } from '../core/text.ts';
 import { type AnyConnection, type RestateConnection, restateDeps } from '../engines/connection.ts';
@@ -109,8 +109,8 @@ export function refuseByDecision(
 ): void {
   if (plan.decision !== 'refuse') return;
   const missing = missingFlags(plan);
-  throw new DrError(code, {
-    message: `${plan.problems.join(' ')} Nothing was changed.`,
+  throw refusal(code, {
+    message: plan.problems.join(' '),
     ...(missing.length > 0 && { hint: hintFor(consentFlags(missing)) }),
     context: { needs: missing },
   });
@@ -330,8 +330,8 @@ function showPlan<P extends Plan>(
   app.reporter.note(kind.text({ ...plan, actions }, app.out));
   if (earlier?.obsolete === undefined) return;
   const { reason, command } = earlier.obsolete;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `An earlier release made this plan, and it is no longer safe to apply. ${reason} Nothing was changed.`,
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: `An earlier release made this plan, and it is no longer safe to apply. ${reason}`,
     hint: `Plan again with \`${command}\`.`,
     context: { planId: plan.planId },
   });
@@ -339,8 +339,8 @@ function showPlan<P extends Plan>(
 
 function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
   if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
   });
 }
 

@@ -1,5 +1,6 @@
 import type { Frozen } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
+import { encodeLogStep } from './logSteps.ts';
 import { type Draft, hasWork, type Plan, type PlanAction, withPlanId } from './plan.ts';
 import type { Journal } from './runs/journal.ts';
 
@@ -141,7 +142,7 @@ async function runStep<Context extends Journaled>(step: Step<Context>, context: 
 /** The same steps, named `log LOG: …` in the plan and in the journal. */
 export function forLog<Context>(logId: string, steps: Steps<Context>): Steps<Context> {
   return steps.map((step) =>
-    step && 'name' in step ? { ...step, name: `log ${logId}: ${step.name}` } : step,
+    step && 'name' in step ? { ...step, name: encodeLogStep({ logId, action: step.name }) } : step,
   );
 }
 

@@ -6,6 +6,7 @@ import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
 import { replicaGroups } from '../core/stripes.ts';
 import { listOf, momentText } from '../core/text.ts';
+import { decodeLogStep, describeBriefly } from './logSteps.ts';
 import type { Decision, PlanAction } from './plan.ts';
 
 /** Reports the nodes that had not joined when a recovery stopped waiting for them. */
@@ -142,59 +143,31 @@ export function byLogs(all: readonly Said[], indent = ''): string[] {
   );
 }
 
-/** A short description of each step, used when it applies to many logs. */
-const STEPS: Readonly<Record<string, string>> = {
-  close: 'close the copies that were left open',
-  prepare: 'create a loglet that allows the new policy',
-  reconfigure: 'seal the last loglet, and continue in a new one',
-  'prove the MetaStore': 'check that the MetaStore accepts writes',
-  seal: 'seal the last loglet, and complete its tail',
-  complete: 'complete every copy up to the tail',
-  'record the loss': 'record in the chain which entries may be missing',
-  'write the other side to a file': 'write the other side of the fork to a file',
-  'fence the repository': 'fence the repository against delayed writers',
-  'seal the other side': 'seal the other side of the fork',
-  'set aside': 'seal loglets that are not in the chain',
-  install: 'write the chain into the MetaStore',
-  snapshot: 'back up the chain, if there is a repository',
-  extend: 'install a new last loglet, so that the log accepts appends',
-  activate: 'complete the activation of the last loglet',
-  verify: 'read everything back',
-};
-
 /** The steps as they are displayed. Steps that are the same for many logs are shown once. */
 function actionLines(actions: readonly PlanAction[]): string[] {
   const steps = actions
     .map(({ step, says, when }) => ({
-      says: when === undefined ? says : `(${when}) ${says}`,
+      says: when ? `(${when}) ${says}` : says,
       when,
-      ...logIn(step),
+      log: decodeLogStep(step),
     }))
     .filter(
-      ({ says, logId }, index, all) => says !== all[index - 1]?.says || logId !== all[index - 1]?.logId,
+      ({ says, log }, index, all) =>
+        says !== all[index - 1]?.says || log?.logId !== all[index - 1]?.log?.logId,
     );
-  const logs = new Set(steps.flatMap(({ logId }) => logId ?? []));
-  if (logs.size <= MOST_IN_FULL)
-    return steps.map(({ logId, says }) =>
-      logs.size > 1 && logId !== undefined && !says.includes(`log ${logId}`) ? `Log ${logId}: ${says}` : says,
-    );
-  const index = steps.findIndex(({ logId }) => logId !== undefined);
-  const common = (all: typeof steps) =>
-    all.filter(({ logId }) => logId === undefined).map(({ says }) => says);
-  const words = new Map([...logs].map((logId) => [logId, new Set<string>()]));
-  for (const { logId = '', name, when } of steps)
-    words.get(logId)?.add(`${describeName(name)}${when ? ` ${when}` : ''}`);
-  const ofLogs = [...words].map(([logId, own]) => ({ logId, text: [...own].join('; ') }));
+  const briefs = new Map<string, Set<string>>();
+  for (const { log, when } of steps)
+    if (log !== undefined)
+      briefs.set(
+        log.logId,
+        (briefs.get(log.logId) ?? new Set<string>()).add(listOf(describeBriefly(log), when).join(' ')),
+      );
+  if (briefs.size <= MOST_IN_FULL)
+    return steps.map(({ log, says }) => (briefs.size > 1 && log ? `Log ${log.logId}: ${says}` : says));
+  const index = steps.findIndex(({ log }) => log !== undefined);
+  const common = (all: typeof steps) => all.flatMap(({ log, says }) => (log === undefined ? says : []));
+  const ofLogs = [...briefs].map(([logId, own]) => ({ logId, text: [...own].join('; ') }));
   return [...common(steps.slice(0, index)), ...byLogs(ofLogs), ...common(steps.slice(index))];
-}
-
-function describeName(name: string): string {
-  return STEPS[name] ?? name.replace(/^complete (\S+)$/, 'complete the copies on $1');
-}
-
-function logIn(step: string): { readonly logId?: string; readonly name: string } {
-  const [, logId, name] = /^log ([^\s,:]+)(?:, segment \d+)?: (.+)$/.exec(step) ?? [];
-  return logId === undefined || name === undefined ? { name: step } : { logId, name };
 }
 
 /** `before-upgrade (01KB…)`, or the id alone. */

@@ -1,4 +1,4 @@
-import { DrError } from '../core/errors.ts';
+import { type DrError, refusal } from '../core/errors.ts';
 import { createObject } from './documents.ts';
 import { encodeDocument, withDigest } from './native/snapshots/format.ts';
 import { lockPointData } from './native/snapshots/locks.ts';
@@ -99,8 +99,8 @@ export class RestorePoints {
     if (ref === undefined) throw unknownPoint(this.repository, wanted);
     const others = refs.filter((one) => one.cluster !== ref.cluster);
     if (!ref.id.startsWith(wanted.toUpperCase()) && pickPoint(others, wanted) !== undefined)
-      throw new DrError('E_USAGE', {
-        message: `Several clusters have restore points in ${this.repository.url}, so ${wanted} is ambiguous. Nothing was changed.`,
+      throw refusal('E_USAGE', {
+        message: `Several clusters have restore points in ${this.repository.url}, so ${wanted} is ambiguous.`,
         hint: 'Select the restore point by its id. `vlog-dr restore-point list` shows the cluster of each one.',
       });
     const item = await this.read(ref);
@@ -143,15 +143,15 @@ export function parseRef(key: string): PointRef | undefined {
 }
 
 export function unknownPoint({ url }: Repository, wanted: string): DrError {
-  return new DrError('E_UNKNOWN_POINT', {
-    message: `${url} has no restore point ${wanted}. Nothing was changed.`,
+  return refusal('E_UNKNOWN_POINT', {
+    message: `${url} has no restore point ${wanted}.`,
     hint: 'Run `vlog-dr restore-point list` to see the available restore points.',
   });
 }
 
 function bad({ url }: Repository, { key, id }: PointRef, problem: string): DrError {
-  return new DrError('E_BAD_SNAPSHOT', {
-    message: `Restore point ${id} in ${url} cannot be used. ${problem} Nothing was changed.`,
+  return refusal('E_BAD_SNAPSHOT', {
+    message: `Restore point ${id} in ${url} cannot be used. ${problem}`,
     hint: 'Run `vlog-dr restore-point list` to see the other restore points.',
     context: { key },
   });

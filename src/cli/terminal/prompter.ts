@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { DrError } from '../../core/errors.ts';
+import { type DrError, refusal } from '../../core/errors.ts';
 import type { Choice, GuidedQuestion, GuidedReply, Prompter } from '../../system/ports.ts';
 import { fitted, type Terminal } from './terminal.ts';
 
@@ -52,8 +52,8 @@ export const unattendedPrompter: Prompter = createPrompter({
 });
 
 function noInput(flag: string, message: string): DrError {
-  return new DrError('E_NO_INPUT', {
-    message: `Cannot ask "${message}": there is no terminal, or \`--no-input\` or CI is set. Nothing was changed.`,
+  return refusal('E_NO_INPUT', {
+    message: `Cannot ask "${message}": there is no terminal, or \`--no-input\` or CI is set.`,
     hint: `Pass ${flag}.`,
     context: { flag },
   });
@@ -116,7 +116,7 @@ function findChoice(choices: readonly Choice[], typed: string): Choice | undefin
 }
 
 function closed(): DrError {
-  return new DrError('E_INTERRUPTED', { message: 'The question was not answered. Nothing was changed.' });
+  return refusal('E_INTERRUPTED', { message: 'The question was not answered.' });
 }
 
 /** Formats the explanation of a question between empty lines, so that it stands out from the question. */

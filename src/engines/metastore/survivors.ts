@@ -1,5 +1,5 @@
 import { ascending } from '../../core/compare.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../core/errors.ts';
 import type {
   MemberStatus,
   MetaStoreAdmin,
@@ -93,8 +93,8 @@ function assertOneCluster(serving: readonly MemberStatus[]): void {
   const who = serving.map(
     ({ name, clientUrl, clusterId }) => `${name} (${clientUrl}) of cluster ${clusterId}`,
   );
-  throw new DrError('E_CONTRADICTION', {
-    message: `The etcd addresses that the nodes use lead to several etcd clusters: ${who.join(', ')}. Nothing was changed.`,
+  throw refusal('E_CONTRADICTION', {
+    message: `The etcd addresses that the nodes use lead to several etcd clusters: ${who.join(', ')}.`,
     hint: 'An old cluster has come back. Stop its members, and plan again.',
   });
 }

@@ -1,7 +1,7 @@
 import type { Chain } from '../../core/chain.ts';
 import type { Location } from '../../core/durability.ts';
 import type { EnsembleMember } from '../../core/ensemble.ts';
-import { attempt, DrError, isPortError } from '../../core/errors.ts';
+import { attempt, DrError, isPortError, NoChange, refusal } from '../../core/errors.ts';
 import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
 import { askAll } from '../../log/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
@@ -73,6 +73,8 @@ export function logContext(
 /** If a MetaStore is asked for a thousand registers at once, some requests time out and it looks broken. */
 const REGISTERS_AT_A_TIME = 32;
 
+const APPENDS_CONTINUE = new NoChange('Nothing was changed; appends continue.');
+
 /** The chains of all registers, or of one log alone. */
 export async function readRegisters(
   metaStore: Pick<MetaStore, 'list' | 'get'>,
@@ -107,18 +109,19 @@ export async function requireRegister(cluster: Cluster, logId: LogId): Promise<C
   if (chain !== undefined) return chain;
   const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
-    throw new DrError('E_UNKNOWN_LOG', {
-      message: `Log ${logId} does not exist in the MetaStore or on any reachable server. Nothing was changed.`,
+    throw refusal('E_UNKNOWN_LOG', {
+      message: `Log ${logId} does not exist in the MetaStore or on any reachable server.`,
     });
   throw new DrError('E_METASTORE_LOST', {
-    message: `The register of log ${logId} is empty, but its loglets exist on ${holders.join(', ')}. Nothing was changed; appends continue.`,
+    message: `The register of log ${logId} is empty, but its loglets exist on ${holders.join(', ')}.`,
+    effect: APPENDS_CONTINUE,
     context: { logId },
   });
 }
 
 async function readRegister(cluster: Cluster, logId: LogId): Promise<Chain | undefined> {
   const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
-  if (isPortError(chain)) throw metaStoreFailed(chain, 'Nothing was changed; appends continue.');
+  if (isPortError(chain)) throw metaStoreFailed(chain, APPENDS_CONTINUE);
   return chain;
 }
 

@@ -1,6 +1,6 @@
 import type { Chain } from '../../core/chain.ts';
 import { jsonBytes } from '../../core/codec/plainSize.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, type Effect, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import { outdated } from '../../core/findings/outdated.ts';
 import type { LogId } from '../../core/ids.ts';
@@ -58,12 +58,11 @@ function findProblem(chain: Chain, seen: Observation): DrError | undefined {
   const rebuilt = reconstructLog(observation, logId, NO_CONSENT);
   const context = { logId, registerVersion: chain.version };
   const fork = rebuilt.problems.find(({ kind }) => kind === 'fork');
-  if (fork !== undefined)
-    return new DrError('E_FORK', { message: `Log ${logId}: ${fork.message} Nothing was changed.`, context });
+  if (fork !== undefined) return refusal('E_FORK', { message: `Log ${logId}: ${fork.message}`, context });
   const found = outdated(chain, observation, rebuilt);
   if (found === undefined) return undefined;
   const code = found.how === 'older' ? 'E_STALE_REGISTER' : 'E_STALE_GENERATION';
-  return new DrError(code, { message: `${found.message} Nothing was changed.`, context });
+  return refusal(code, { message: found.message, context });
 }
 
 /** The limit on lost compare-and-set races. Each lost race means that another client made progress. */
@@ -77,7 +76,7 @@ const MAX_ROUNDS = 16;
 export async function changeChain(
   cluster: Cluster,
   logId: LogId,
-  { effect, next }: { readonly effect: string; readonly next: (chain: Chain) => Chain | undefined },
+  { effect, next }: { readonly effect: Effect; readonly next: (chain: Chain) => Chain | undefined },
 ): Promise<Chain> {
   const ctx = logContext(cluster, logId);
   const { registerLimit } = cluster.metaStore.description;
@@ -100,7 +99,8 @@ export async function changeChain(
     return current;
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The chain of log ${logId} kept changing. ${effect}`,
+    message: `The chain of log ${logId} kept changing.`,
+    effect,
     hint: 'Resume the run.',
   });
 }

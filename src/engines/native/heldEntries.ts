@@ -1,6 +1,6 @@
 import type { Entry } from '../../core/chain.ts';
 import { exportedLine } from '../../core/codec/exportedEntry.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { givenUpIn, type Holding, listHoldings } from '../../core/reconstruct/holdings.ts';
@@ -115,7 +115,8 @@ export async function findHeld(
   if (found !== undefined) return found;
   const where = request.stopped.length === 0 ? 'No reachable server' : 'None of these directories';
   throw new DrError('E_USAGE', {
-    message: `${where} holds entries of loglet ${request.logletId} of log ${request.logId}. Nothing was written.`,
+    message: `${where} holds entries of loglet ${request.logletId} of log ${request.logId}.`,
+    effect: NOTHING_WRITTEN,
     hint: 'Start the servers that stored the loglet, or read the data directory of a stopped server with `--from-data-dir`.',
   });
 }

@@ -1,5 +1,5 @@
 import { EnsembleSplit } from '../../core/ensemble.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../core/errors.ts';
 import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
@@ -100,8 +100,8 @@ export async function assertOneCluster({
   const addresses = foreign.map(
     ({ serverId, found }) => `The address of ${serverId} belongs to cluster ${found}.`,
   );
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `${addresses.join(' ')} The configuration is for cluster ${clusterId}. Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `${addresses.join(' ')} The configuration is for cluster ${clusterId}.`,
     hint: 'Correct these addresses in the configuration, remove them from it, or stop the servers that answer there.',
     context: { found: first.found, configured: clusterId },
   });

@@ -2,7 +2,14 @@ import type { Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import type { Location } from '../../core/durability.ts';
-import { attempt, DrError, ignorePortError, isPortError, UnknownVersion } from '../../core/errors.ts';
+import {
+  attempt,
+  type DrError,
+  ignorePortError,
+  isPortError,
+  refusal,
+  UnknownVersion,
+} from '../../core/errors.ts';
 import type {
   ChainEvidence,
   Observation,
@@ -229,8 +236,8 @@ async function readSound(
  * A register that a newer version wrote is neither lost nor unreachable, and no advice or plan may treat it as either.
  */
 function newerRegister(logId: LogId): DrError {
-  return new DrError('E_UNKNOWN_VERSION', {
-    message: `The register of log ${logId} was written by a newer version of vlog-dr. Nothing was changed.`,
+  return refusal('E_UNKNOWN_VERSION', {
+    message: `The register of log ${logId} was written by a newer version of vlog-dr.`,
     context: { logId },
   });
 }

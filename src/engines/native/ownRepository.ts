@@ -1,6 +1,6 @@
 import type { SnapshotPolicy } from '../../core/chain.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
-import { isFailure } from '../../core/errors.ts';
+import { isFailure, NOTHING_WRITTEN } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import { wrongRepository } from '../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
@@ -21,7 +21,7 @@ export async function ownRepository(snapshots: Snapshots, required: readonly Req
   const found = await snapshots.repositoryId();
   const missed = required.find(({ repositoryId }) => repositoryId !== found);
   if (missed === undefined) return found ?? (await snapshots.ensureRepositoryIdentity());
-  throw wrongRepository(snapshots.repository, { ...missed, found }, 'Nothing was written.');
+  throw wrongRepository(snapshots.repository, { ...missed, found }, NOTHING_WRITTEN);
 }
 
 /**

@@ -1,6 +1,14 @@
 import { type Chain, chainDigest, chainProblems, extendChain, lastSegment } from '../../core/chain.ts';
 import { descriptorDigest, toSegment } from '../../core/descriptor.ts';
-import { attempt, DrError, isPortError, type PortError } from '../../core/errors.ts';
+import {
+  attempt,
+  DrError,
+  type Effect,
+  isPortError,
+  NoChange,
+  type PortError,
+  refusal,
+} from '../../core/errors.ts';
 import { compareGenerations, compareMoments, describeGeneration } from '../../core/generation.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState } from '../../core/logletState.ts';
@@ -168,23 +176,26 @@ export const REGISTER_DAMAGED =
 /** Converts a MetaStore failure into a `DrError`. `effect` describes the resulting state of the log. */
 export function metaStoreFailed(
   error: PortError,
-  effect = 'Nothing was changed; appends continue with the last known chain.',
+  effect: Effect = new NoChange('Nothing was changed; appends continue with the last known chain.'),
 ): DrError {
   switch (error.failure) {
     case 'denied':
       return new DrError('E_DENIED', {
-        message: `The MetaStore denied access (${error.message}). ${effect}`,
+        message: `The MetaStore denied access (${error.message}).`,
+        effect,
         cause: error,
       });
     case 'corrupt':
       return new DrError('E_CORRUPT', {
-        message: `The MetaStore's own data is damaged (${error.message}). ${effect}`,
+        message: `The MetaStore's own data is damaged (${error.message}).`,
+        effect,
         hint: REGISTER_DAMAGED,
         cause: error,
       });
     default:
       return new DrError('E_METASTORE_UNAVAILABLE', {
-        message: `The MetaStore did not answer (${error.message}). ${effect}`,
+        message: `The MetaStore did not answer (${error.message}).`,
+        effect,
         cause: error,
       });
   }
@@ -209,8 +220,8 @@ function staleRegister(
     observed.kind === 'older'
       ? `The register of log ${observed.chain.logId} holds ${name(observed.chain)}, but this client has already read ${name(known)}.`
       : `The register of log ${observed.chain.logId} holds a ${name(observed.chain)} that differs from the one that this client read earlier.`;
-  return new DrError('E_STALE_REGISTER', {
-    message: `${message} Nothing was changed.`,
+  return refusal('E_STALE_REGISTER', {
+    message,
     context: { registerVersion: observed.chain.version, knownVersion: known?.version },
   });
 }

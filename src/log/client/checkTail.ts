@@ -1,5 +1,5 @@
 import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
-import { DrError, ignorePortError, isPortError } from '../../core/errors.ts';
+import { DrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
 import { describeReplies } from '../askAll.ts';
@@ -45,8 +45,8 @@ export async function assertTailObservable(ctx: LogContext): Promise<void> {
   const { copies, replies } = await storesOf(last, ctx.logServers).states();
   if (copies.length > 0) return;
   const isDenied = replies.some((reply) => reply.kind === 'nothing' && isPortError(reply.error, 'denied'));
-  throw new DrError(isDenied ? 'E_DENIED' : 'E_UNREACHABLE', {
-    message: `The tail of log ${ctx.logId} is unknown, because no server of its last loglet answered with its copy (${describeReplies(replies)}). Nothing was changed.`,
+  throw refusal(isDenied ? 'E_DENIED' : 'E_UNREACHABLE', {
+    message: `The tail of log ${ctx.logId} is unknown, because no server of its last loglet answered with its copy (${describeReplies(replies)}).`,
     context: { logId: ctx.logId },
   });
 }

@@ -1,7 +1,7 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Chain } from '../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../core/descriptor.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isPortError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
 import { FIRST_GENERATION, type Generation } from '../../core/generation.ts';
 import {
   type ClusterId,
@@ -67,7 +67,7 @@ export async function createLog(ctx: LogContext, request: CreateLogRequest): Pro
 
 async function assertUnknown(ctx: LogContext): Promise<void> {
   const observed = await ctx.view.observe();
-  if (observed.kind === 'unavailable') throw metaStoreFailed(observed.error, 'Nothing was changed.');
+  if (observed.kind === 'unavailable') throw metaStoreFailed(observed.error, NOTHING_CHANGED);
   if (observed.kind !== 'empty') throw exists(ctx);
   if (ctx.view.known !== undefined) throw metaStoreLost(ctx.logId, 'this client has read its chain before');
   if ((await ctx.snapshots?.knows(ctx.logId)) === true)
@@ -96,8 +96,8 @@ export function firstDescriptor(
     turn: rotationOffset(ctx.logId, 0),
   });
   if (choice.choice === 'none')
-    throw new DrError('E_NO_ADMISSIBLE_NODESET', {
-      message: `Log ${ctx.logId} cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)} Nothing was changed.`,
+    throw refusal('E_NO_ADMISSIBLE_NODESET', {
+      message: `Log ${ctx.logId} cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)}`,
       ...(live.unadmitted.length > 0 && {
         hint: `Admit the new servers one at a time: ${live.unadmitted.map((id) => `\`vlog-dr admit ${id} --apply\``).join(', ')}.`,
       }),
@@ -160,8 +160,8 @@ function exists(ctx: LogContext): DrError {
 
 /** The error for a log whose register is empty although there is evidence that the log exists. */
 function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
-  return new DrError('E_METASTORE_LOST', {
-    message: `The register of log ${logId} is empty, but the log exists: ${evidence}. Nothing was changed.`,
+  return refusal('E_METASTORE_LOST', {
+    message: `The register of log ${logId} is empty, but the log exists: ${evidence}.`,
     ...(hint !== undefined && { hint }),
     context: { logId },
   });
@@ -215,8 +215,8 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
     }
   } catch (error) {
     if (!isPortError(error)) throw error;
-    throw new DrError('E_UNREACHABLE', {
-      message: `${server.serverId} is unreachable, and might already hold log ${logId}. Nothing was changed.`,
+    throw refusal('E_UNREACHABLE', {
+      message: `${server.serverId} is unreachable, and might already hold log ${logId}.`,
       hint: 'Start the server, or exclude it by name if it cannot hold any data of this log.',
       cause: error,
     });
@@ -233,8 +233,8 @@ export function assertOurs(
   status: Pick<ServerStatus, 'serverId' | 'clusterId'>,
 ): void {
   if (status.clusterId === undefined || status.clusterId === clusterId) return;
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `${status.serverId} belongs to cluster ${status.clusterId}, but the configuration is for cluster ${clusterId}. Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `${status.serverId} belongs to cluster ${status.clusterId}, but the configuration is for cluster ${clusterId}.`,
     context: { found: status.clusterId, configured: clusterId },
   });
 }

@@ -1,7 +1,7 @@
 import { type Chain, type Entry, endOfSegment, type Segment, segmentAt } from '../../core/chain.ts';
 import { largest, least, omitUndefined } from '../../core/compare.ts';
 import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, refusal } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
 import type { ArchiveSource } from '../loglets/archive.ts';
@@ -96,8 +96,8 @@ export async function* readToEnd(
 export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry, void> {
   const unread = yield* readToEnd(ctx, options);
   if (unread === undefined || unread.servers.length === 0) return;
-  throw new DrError('E_UNREACHABLE', {
-    message: `${unreadText(ctx.logId, unread)} Nothing was changed.`,
+  throw refusal('E_UNREACHABLE', {
+    message: unreadText(ctx.logId, unread),
     context: { logId: ctx.logId, position: String(unread.from), servers: unread.servers },
   });
 }
@@ -182,8 +182,8 @@ async function determinedEnd(
 function assertNotBelow({ logId, segments }: Chain, position: Position): void {
   const [first] = segments;
   if (first === undefined || position >= first.start) return;
-  throw new DrError('E_POSITIONS_LOST', {
-    message: `Position ${position} of log ${logId} is before its first segment, which starts at ${first.start}. The entry was trimmed or lost. Nothing was changed.`,
+  throw refusal('E_POSITIONS_LOST', {
+    message: `Position ${position} of log ${logId} is before its first segment, which starts at ${first.start}. The entry was trimmed or lost.`,
     hint: `Start reading at ${first.start}.`,
     context: { position: String(position), first: String(first.start) },
   });
@@ -204,8 +204,8 @@ function unreadable(
 ): DrError {
   const accepted = segment.lost?.find(({ from, to }) => position >= from && position < to);
   if (accepted !== undefined)
-    return new DrError('E_POSITIONS_LOST', {
-      message: `Positions ${accepted.from} to ${accepted.to} (exclusive) of log ${chain.logId} are lost, and an operator accepted the loss. Nothing was changed.`,
+    return refusal('E_POSITIONS_LOST', {
+      message: `Positions ${accepted.from} to ${accepted.to} (exclusive) of log ${chain.logId} are lost, and an operator accepted the loss.`,
       hint: `Continue reading at ${accepted.to}.`,
       context: { position: String(position), logletId: segment.logletId },
     });
@@ -214,8 +214,8 @@ function unreadable(
     : mayReturn(position, chain, segment, found)
       ? 'E_UNREACHABLE'
       : 'E_POSITIONS_LOST';
-  return new DrError(code, {
-    message: `Position ${position} was committed in loglet ${segment.logletId}, but no server returned it: ${describeReplies(found.replies)}. Nothing was changed.`,
+  return refusal(code, {
+    message: `Position ${position} was committed in loglet ${segment.logletId}, but no server returned it: ${describeReplies(found.replies)}.`,
     // Every copy was tried, so there is no intact one to repair from.
     ...(found.damaged && { hint: ERROR_CATALOGUE.E_POSITIONS_LOST.hint }),
     context: { position: String(position), logletId: segment.logletId },

@@ -1,6 +1,6 @@
 import { type ArchiveRef, holds } from '../../core/archive.ts';
 import type { Entry, Segment } from '../../core/chain.ts';
-import { DrError, isPortError, type PortError } from '../../core/errors.ts';
+import { type DrError, isPortError, type PortError, refusal } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { NativeLoglet } from './native.ts';
@@ -61,8 +61,8 @@ export class ArchiveLoglet extends NativeLoglet {
 
   #requireSource(): ArchiveSource {
     if (this.#source !== undefined) return this.#source;
-    throw new DrError('E_CONFIG', {
-      message: `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, but no repository is configured. Nothing was changed.`,
+    throw refusal('E_CONFIG', {
+      message: `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, but no repository is configured.`,
       hint: 'Add that repository to the configuration.',
     });
   }
@@ -70,8 +70,8 @@ export class ArchiveLoglet extends NativeLoglet {
 
 function unusable({ index, logletId }: Segment, { from }: ReadRequest, error: PortError): DrError {
   const isGone = error.failure === 'corrupt' || error.failure === 'notFound';
-  return new DrError(isGone ? 'E_BAD_DATA' : 'E_REPOSITORY_UNAVAILABLE', {
-    message: `Position ${from}, in segment ${index} (${logletId}), is stored in the repository, but cannot be read from it: ${error.message}. Nothing was changed.`,
+  return refusal(isGone ? 'E_BAD_DATA' : 'E_REPOSITORY_UNAVAILABLE', {
+    message: `Position ${from}, in segment ${index} (${logletId}), is stored in the repository, but cannot be read from it: ${error.message}.`,
     context: { position: String(from), logletId },
     cause: error,
   });

@@ -9,7 +9,7 @@ import {
   metaStoreIdentitySchema,
 } from '../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../core/codec/common.ts';
-import { DrError, messageOf, PortError, UnknownVersion } from '../../core/errors.ts';
+import { DrError, messageOf, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import {
   createFile,
@@ -213,7 +213,8 @@ async function readIdentity(dir: string): Promise<ClusterId | undefined> {
 
 function wrongCluster(dir: string, held: ClusterId | undefined, asked: ClusterId): DrError {
   return new DrError('E_WRONG_CLUSTER', {
-    message: `The MetaStore in ${dir} belongs to cluster ${held}, not to ${asked}. Nothing was written.`,
+    message: `The MetaStore in ${dir} belongs to cluster ${held}, not to ${asked}.`,
+    effect: NOTHING_WRITTEN,
     context: { held, asked },
   });
 }

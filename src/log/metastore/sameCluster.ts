@@ -1,5 +1,5 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../core/chain.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { isPortError, refusal } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import { withMethods } from '../../system/ports.ts';
@@ -12,8 +12,8 @@ import type { ChainCache, MetaStore } from '../metaStore.ts';
 export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
   const ours = <C extends Chain | undefined>(chain: C): C => {
     if (chain === undefined || chain.clusterId === clusterId) return chain;
-    throw new DrError('E_WRONG_CLUSTER', {
-      message: `The MetaStore at ${store.description.endpoints.join(', ')} holds log ${chain.logId} of cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}. Nothing was changed.`,
+    throw refusal('E_WRONG_CLUSTER', {
+      message: `The MetaStore at ${store.description.endpoints.join(', ')} holds log ${chain.logId} of cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}.`,
       context: { found: chain.clusterId, configured: clusterId },
     });
   };
@@ -37,8 +37,8 @@ export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCa
     load: async (logId) => {
       const chain = await cache.load(logId);
       if (chain === undefined || chain.clusterId === clusterId) return chain;
-      throw new DrError('E_WRONG_CLUSTER', {
-        message: `The cached chain of log ${logId} on this machine belongs to cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}. Nothing was changed.`,
+      throw refusal('E_WRONG_CLUSTER', {
+        message: `The cached chain of log ${logId} on this machine belongs to cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}.`,
         hint: 'Check `--config`. Use a separate `--state-dir` or `--chain-cache` for each cluster.',
         context: { found: chain.clusterId, configured: clusterId },
       });

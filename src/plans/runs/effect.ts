@@ -1,6 +1,5 @@
 import { toDrError } from '../../cli/terminal/failure.ts';
 import { DrError } from '../../core/errors.ts';
-import { capital } from '../../core/logNames.ts';
 import type { Steps } from '../steps.ts';
 import type { Journal, StepReport } from './journal.ts';
 
@@ -51,27 +50,18 @@ function listReadOnly(steps: Steps<never>): string[] {
   });
 }
 
-/** Removes the statements that nothing was changed. */
-export function withdrawUnchanged(text: string): string {
-  return text
-    .replace(/ ?(Nothing was (changed|written)|The nodes were not changed)\./g, '')
-    .replace(/Nothing was changed; (\w)/g, (_, letter: string) => capital(letter))
-    .replace(/(;|, and) nothing was (changed|written)\./g, '.')
-    .trim();
-}
-
 /** Returns the error with what the journal says about these changes, of which there must be at least one. */
 function withChanges(error: DrError, runId: string, changes: readonly StepReport[]): DrError {
   const done = changes.filter(({ outcome }) => outcome === 'done');
   const [last, open] = [done.at(-1), changes.findLast(({ outcome }) => outcome !== 'done')];
   const sentences = [
-    withdrawUnchanged(error.message),
+    error.problem,
     last && `Run ${runId} completed its steps up to "${last.step}", and their changes remain in effect.`,
     open && `The step "${open.step}" did not finish, and may have taken effect in part.`,
   ];
   return new DrError(error.code, {
     message: sentences.filter(Boolean).join(' '),
-    hint: withdrawUnchanged(error.hint),
+    hint: error.hint,
     context: { ...error.context },
     cause: error,
   });

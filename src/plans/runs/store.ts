@@ -1,6 +1,6 @@
 import { decodeJson } from '../../core/codec/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, refusal } from '../../core/errors.ts';
 import {
   type Journal,
   type JournalRecord,
@@ -90,8 +90,8 @@ function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
   if (decoded.ok) return decoded.value;
   // The line is intact, so it must not be treated as a torn write. A resumed run would remove a torn line from the
   // journal.
-  throw new DrError('E_UNKNOWN_VERSION', {
-    message: `The journal of run ${runId} was written by a newer version of vlog-dr. Nothing was changed.`,
+  throw refusal('E_UNKNOWN_VERSION', {
+    message: `The journal of run ${runId} was written by a newer version of vlog-dr.`,
     context: { runId },
   });
 }

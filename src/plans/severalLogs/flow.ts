@@ -14,7 +14,7 @@ import type { LogServer } from '../../log/logServer.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
 import { type Draft, hasWork } from '../plan.ts';
-import { listChanges, withdrawUnchanged } from '../runs/effect.ts';
+import { listChanges } from '../runs/effect.ts';
 import { forLog, listActions, type Procedure, runProcedure } from '../steps.ts';
 import {
   type LogPlan,
@@ -190,7 +190,7 @@ async function applyPart<P extends LogPlan>(
     const code = error instanceof DrError ? { code: error.code } : {};
     const own = new Set(listActions(steps).map(({ step }) => step));
     const isChanged = listChanges(steps, input.journal.report()).some(({ step }) => own.has(step));
-    const message = isChanged ? withdrawUnchanged(error.message) : error.message;
+    const message = isChanged && error instanceof DrError ? error.problem : error.message;
     return { logId, outcome: 'failed', ...code, message };
   }
 }

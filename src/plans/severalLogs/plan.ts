@@ -4,6 +4,7 @@ import { consentFlags } from '../../core/commandLine.ts';
 import type { LogId } from '../../core/ids.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { listOf } from '../../core/text.ts';
+import { encodeLogStep } from '../logSteps.ts';
 import { type Decision, type Plan, planHead, withPlanId } from '../plan.ts';
 import { byLogs, endingText, titleOf } from '../text.ts';
 
@@ -62,7 +63,7 @@ export function planSeveral<P extends LogPlan>({
     given: union((plan) => plan.given),
     assumptions: union((plan) => plan.assumptions),
     actions: logs.flatMap(({ logId, actions }) =>
-      actions.map((action) => ({ ...action, step: `log ${logId}: ${action.step}` })),
+      actions.map((action) => ({ ...action, step: encodeLogStep({ logId, action: action.step }) })),
     ),
     logs,
     unplanned,

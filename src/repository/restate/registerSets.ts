@@ -1,4 +1,4 @@
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import { type RegisterSet, registerSetDigest } from '../../core/registerSet.ts';
 import type { Clock } from '../../system/ports.ts';
 import { createObject } from '../documents.ts';
@@ -100,8 +100,8 @@ export class SetBackups {
     if (ref === undefined) return undefined;
     const item = await this.read(ref);
     if ('document' in item) return item;
-    throw new DrError('E_BAD_SNAPSHOT', {
-      message: `Cannot read the backup ${ref.key} in ${this.repository.url}. ${item.problem} Nothing was changed.`,
+    throw refusal('E_BAD_SNAPSHOT', {
+      message: `Cannot read the backup ${ref.key} in ${this.repository.url}. ${item.problem}`,
       hint: 'Run `vlog-dr backups list` to see older backups, and select one by its id.',
     });
   }

@@ -1,6 +1,6 @@
 import { canonicalJson } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { listed } from '../../core/logNames.ts';
 import { listOf } from '../../core/text.ts';
@@ -43,8 +43,8 @@ async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void
     canonicalJson([now.generation ?? null, now.toldBy]) ===
       canonicalJson([plan.generation ?? null, plan.toldBy]);
   if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `The cluster has changed since the plan to admit ${plan.server} was made. ${now.problems.join(' ')} Nothing was changed.`,
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: `The cluster has changed since the plan to admit ${plan.server} was made. ${now.problems.join(' ')}`,
   });
 }
 
@@ -56,8 +56,8 @@ async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
   if (reply?.kind === 'yes') return;
   // Another operator may have admitted the store, or a recovery may have fenced it in the meantime.
   if (reply?.kind === 'no' && reply.refusal.code === 'alreadyAdmitted') return;
-  throw new DrError(reply?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
-    message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}. Nothing was changed.`,
+  throw refusal(reply?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
+    message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}.`,
   });
 }
 

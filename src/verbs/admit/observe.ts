@@ -1,4 +1,4 @@
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
@@ -7,8 +7,8 @@ import type { AdmitPlanInput } from './plan.ts';
 
 export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
   if (!cluster.logServers.has(server))
-    throw new DrError('E_UNKNOWN_SERVER', {
-      message: `${server} is not in the configuration. Nothing was changed.`,
+    throw refusal('E_UNKNOWN_SERVER', {
+      message: `${server} is not in the configuration.`,
     });
   const observation = await observe(cluster);
   const { repository } = cluster.snapshots ?? {};

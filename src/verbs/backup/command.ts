@@ -2,7 +2,7 @@ import { type Command, type Output, orInterrupted } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { type Chain, type RegisterState, registerState } from '../../core/chain.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import { type BackupDeps, backupDeps, dataDeps, setBackupDeps } from '../../engines/backups.ts';
@@ -223,7 +223,8 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
     if (chain !== undefined) chains.push(chain);
     if (chain === undefined && newest === undefined && isAsked)
       throw new DrError('E_UNKNOWN_LOG', {
-        message: `Log ${logId} does not exist in the MetaStore or in the repository. Nothing was written.`,
+        message: `Log ${logId} does not exist in the MetaStore or in the repository.`,
+        effect: NOTHING_WRITTEN,
       });
     if (newest !== undefined && 'problem' in newest && chain === undefined)
       lost.push(`Log ${logId}: the register is empty, and the repository has a damaged snapshot of it.`);

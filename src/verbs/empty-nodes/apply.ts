@@ -2,7 +2,7 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, refusal } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { listOf, momentText } from '../../core/text.ts';
@@ -71,8 +71,8 @@ async function assertUnchanged({ deps, plan }: Emptying): Promise<void> {
         (reviewed.mayHoldNewWork || !node.mayHoldNewWork),
     );
   if (now.decision === 'apply' && now.nodes.length === plan.nodes.length && now.nodes.every(isStated)) return;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: 'The contents of the nodes have changed since the plan was made. Nothing was changed.',
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: 'The contents of the nodes have changed since the plan was made.',
     hint: 'Plan again.',
   });
 }

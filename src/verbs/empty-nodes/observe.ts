@@ -1,4 +1,4 @@
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/remains.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/backup/backedUp.ts';
@@ -20,9 +20,8 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
 export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingState> {
   const backedUp = await readBackedUp(deps);
   if (backedUp === undefined)
-    throw new DrError('E_CONFIG', {
-      message:
-        'Nodes are emptied only for a restore, and no cluster to restore is known. Nothing was changed.',
+    throw refusal('E_CONFIG', {
+      message: 'Nodes are emptied only for a restore, and no cluster to restore is known.',
       hint: 'Set `repository` and `cluster.fingerprint` in the configuration to those of the lost cluster.',
     });
   const remains = await observeRemains({ deps, backedUp, skipsRemoteDirectories: false });

@@ -2,7 +2,7 @@ import type { z } from 'zod';
 import { type ChainIdentity, identityOf } from '../../core/chain.ts';
 import type { Frozen } from '../../core/codec/common.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, refusal } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { fatalText } from '../../core/placement/text.ts';
@@ -94,8 +94,8 @@ async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Pr
     const found = await admin.read({ origin, name }, { runId: journal.runId });
     const now = found.chains.map((chain) => describe(chain.logId, identityOf(chain)));
     if (now.join() !== registers.map(({ logId, identity }) => describe(logId, identity)).join())
-      throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `The chains in ${name} have changed since the plan was made, so something is still writing to it. Nothing was changed.`,
+      throw refusal('E_PLAN_OUT_OF_DATE', {
+        message: `The chains in ${name} have changed since the plan was made, so something is still writing to it.`,
         context: { survivor: name },
       });
     chains.push(...found.chains.map((chain) => ({ source: 'metastore' as const, name, chain })));

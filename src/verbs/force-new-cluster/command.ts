@@ -1,7 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
@@ -109,13 +109,13 @@ function foundText({ members, survivors, serving }: Remains | EtcdRemains): stri
 
 function requireEvidence({ observation, engine, survivors }: Remains): void {
   if (engine === 'file' && !observation.registerReadable)
-    throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: 'The target MetaStore is unreachable. Nothing was changed.',
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message: 'The target MetaStore is unreachable.',
       hint: 'Start an empty MetaStore at its address, in a new directory (see `vlog-dr serve metastore --help`), and pass any surviving directory of the old one with `--data-dir`.',
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
-  throw new DrError('E_UNREACHABLE', {
-    message: `No LogServer is reachable${survivors.length > 0 ? ', so the surviving MetaStore data cannot be checked against the servers' : ''}. Nothing was changed.`,
+  throw refusal('E_UNREACHABLE', {
+    message: `No LogServer is reachable${survivors.length > 0 ? ', so the surviving MetaStore data cannot be checked against the servers' : ''}.`,
     hint: 'Start the servers, check their addresses, or pass `--from-data-dir` for each dead server.',
   });
 }

@@ -1,5 +1,5 @@
 import { identityOf } from '../../core/chain.ts';
-import { encodeConsent, hasConsent } from '../../core/consent.ts';
+import { encodeConsent, hasConsent, listGiven } from '../../core/consent.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { assessPlacement, type PlacedMember } from '../../core/placement/members.ts';
@@ -17,7 +17,7 @@ import {
   problemsOfMaking,
 } from '../../plans/newMetaStore/plan.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { listGiven, type PlanInput } from '../rebuild-metastore/index.ts';
+import type { PlanInput } from '../rebuild-metastore/index.ts';
 import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
 import type { Remains } from './observe.ts';
 import type { ForceNewClusterPlan, PlannedSurvivor } from './schema.ts';

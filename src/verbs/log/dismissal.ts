@@ -1,6 +1,6 @@
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { NOTHING_CHANGED, refusal } from '../../core/errors.ts';
 import { findEntriesBeyondEnds } from '../../core/findings/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
@@ -96,8 +96,7 @@ function dismissSteps({
   const dismiss: Step<Applying<DismissPlan>> = {
     name: 'dismiss',
     describe: `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. They are not deleted.`,
-    run: async ({ cluster }) =>
-      void (await changeChain(cluster, logId, { effect: 'Nothing was changed.', next })),
+    run: async ({ cluster }) => void (await changeChain(cluster, logId, { effect: NOTHING_CHANGED, next })),
   };
   const replace: Step<Applying<DismissPlan>> = {
     name: 'set aside',
@@ -113,8 +112,7 @@ async function replaceBackup({
   plan: { logId, setAside = [] },
 }: Applying<DismissPlan>): Promise<void> {
   const { archive } = cluster;
-  if (archive === undefined)
-    throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
+  if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
   for (const { logletId, objects } of setAside) await archive.setAside(logId, logletId, objects);
   const [{ problem } = {}] = await backupData({ cluster, archive }, [logId]);
   if (problem !== undefined)

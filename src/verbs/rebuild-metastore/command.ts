@@ -1,6 +1,6 @@
 import type { Command } from '../../cli/app.ts';
 import { acceptedLogs, type Options, parseLogId, usageError } from '../../cli/options.ts';
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import { type LogId, type LogletId, logletId, recoveryId } from '../../core/ids.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
@@ -79,8 +79,8 @@ function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }
     const log = plan.logs.find((one) => one.logId === logId);
     if (log?.segments.some((segment) => segment.logletId === loglet)) continue;
     const sides = log?.sides.map((side) => `${logId}=${side.logletId}`) ?? [];
-    throw new DrError('E_USAGE', {
-      message: `${loglet} is not on either side of a fork of log ${logId}. Nothing was changed.`,
+    throw refusal('E_USAGE', {
+      message: `${loglet} is not on either side of a fork of log ${logId}.`,
       hint:
         sides.length > 0
           ? `The sides are ${sides.join(' and ')}.`
@@ -94,8 +94,8 @@ function assertKnownLogs(observation: Observation, named: readonly LogId[]): voi
   const known = new Set(logsIn(observation));
   const unknown = named.filter((id) => !known.has(id));
   if (unknown.length === 0) return;
-  throw new DrError('E_UNKNOWN_LOG', {
-    message: `A risk was accepted for log ${unknown.join(', ')}, but no such log is known. Nothing was changed.`,
+  throw refusal('E_UNKNOWN_LOG', {
+    message: `A risk was accepted for log ${unknown.join(', ')}, but no such log is known.`,
   });
 }
 
@@ -105,8 +105,8 @@ function answering({ servers }: Observation): number {
 
 function requireEvidence(observation: Observation): void {
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
-  throw new DrError('E_UNREACHABLE', {
-    message: `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} is reachable, so there are no loglets to rebuild from. Nothing was changed.`,
+  throw refusal('E_UNREACHABLE', {
+    message: `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} is reachable, so there are no loglets to rebuild from.`,
     hint: 'Start the servers, check their addresses, or pass `--from-data-dir` for each dead server.',
   });
 }
@@ -123,8 +123,8 @@ function requireRegisters(
   if (observation.registerReadable) return;
   const message = 'The target MetaStore is unreachable.';
   if (options.flag('apply'))
-    throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `${message} Nothing was changed.`,
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message,
       hint: 'Start an empty MetaStore at that address, or choose another with `--into`.',
     });
   app.reporter.warn(

@@ -7,7 +7,6 @@ export {
   rebuildSteps,
   refuseUnlessApplicable,
 } from './native/apply.ts';
-export { listGiven } from './native/consent.ts';
 export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
 export { rebuildLines, resultLines } from './native/text.ts';
 export { checkInvocations } from './restate/application.ts';

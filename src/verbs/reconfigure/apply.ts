@@ -1,7 +1,7 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
 import { describeDurability, sameDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import { replicaGroups } from '../../core/stripes.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
@@ -69,8 +69,8 @@ async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise
   const chain = await currentRegister(cluster, plan.logId);
   const last = lastSegment(chain);
   if (last.logletId === plan.last.logletId) return;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Loglet ${plan.last.logletId} was the last loglet of log ${plan.logId} when the plan was made, but now the last one is ${last.logletId} (version ${chain.version}). Nothing was changed.`,
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: `Loglet ${plan.last.logletId} was the last loglet of log ${plan.logId} when the plan was made, but now the last one is ${last.logletId} (version ${chain.version}).`,
   });
 }
 

@@ -1,7 +1,7 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
 import type { Durability } from '../../core/durability.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
 import { type LogId, logletId, type ServerId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { assertRoom } from '../../core/registerSize.ts';
@@ -45,8 +45,8 @@ export async function observeReconfigure(
     (id) => !cluster.logServers.has(id),
   );
   if (unknown.length > 0)
-    throw new DrError('E_UNKNOWN_SERVER', {
-      message: `${unknown.join(', ')} is not in the configuration. Nothing was changed.`,
+    throw refusal('E_UNKNOWN_SERVER', {
+      message: `${unknown.join(', ')} is not in the configuration.`,
     });
   const chain = await currentRegister(cluster, logId);
   const last = lastSegment(chain);
@@ -56,15 +56,15 @@ export async function observeReconfigure(
   const inferred = inferTail(last, foreseenAtSeal(answers));
   // Sealing the loglet would fail with the same contradiction.
   if (last.loss === undefined && inferred.kind === 'tail' && inferred.contradiction !== undefined)
-    throw contradicted(last, inferred.contradiction, 'Nothing was changed.');
+    throw contradicted(last, inferred.contradiction, NOTHING_CHANGED);
   const committed = largest(chain.trimPoint, backedUp === 'unknown' ? 0n : backedUp);
   const tail = findRolledBackTail(last, answers, committed);
   if (tail !== undefined && last.loss === undefined && !isEndDecided)
-    throw new DrError('E_CONTRADICTION', {
-      message: `Log ${logId} ends at ${tail} on its servers, but entries up to ${committed} were committed. A new loglet would reuse their positions. Nothing was changed.`,
+    throw refusal('E_CONTRADICTION', {
+      message: `Log ${logId} ends at ${tail} on its servers, but entries up to ${committed} were committed. A new loglet would reuse their positions.`,
       hint: `Put back the servers' newest data, or run \`vlog-dr seal ${logId}\` to end the loglet at ${committed}.`,
     });
-  assertRoom(chain, cluster.metaStore.description.registerLimit, 'Nothing was changed.');
+  assertRoom(chain, cluster.metaStore.description.registerLimit, NOTHING_CHANGED);
   const responders = copies.map((copy) => copy.serverId);
   return { chain, responders, ...(await preview(cluster, chain, request)) };
 }
@@ -96,8 +96,8 @@ async function preview(
 async function assertStripesSupported({ logServers, random }: Cluster): Promise<void> {
   const outdated = await findOutdatedServers(logServers, logletId(random.ulid()));
   if (outdated.length === 0) return;
-  throw new DrError('E_VERSION_TOO_OLD', {
-    message: `Every LogServer must support striped loglets, but ${listed(outdated)} must be upgraded first. Nothing was changed.`,
+  throw refusal('E_VERSION_TOO_OLD', {
+    message: `Every LogServer must support striped loglets, but ${listed(outdated)} must be upgraded first.`,
     context: { servers: outdated },
   });
 }

@@ -1,7 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, replicationIn, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import type { ClusterObservation } from '../../core/findings/clusterState.ts';
 import { MIB } from '../../core/quantities.ts';
 import { type RestateConnection, restateDeps } from '../../engines/connection.ts';
@@ -39,12 +39,12 @@ export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options)
 
 export function assertReachable({ observation, metaStore }: ClusterObservation): void {
   if (!observation.registerReadable)
-    throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The MetaStore is unreachable (${metaStore.problem ?? 'no detail'}), so it is uncertain which segments have ended. Nothing was changed.`,
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message: `The MetaStore is unreachable (${metaStore.problem ?? 'no detail'}), so it is uncertain which segments have ended.`,
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
-  throw new DrError('E_UNREACHABLE', {
-    message: 'No LogServer of the cluster is reachable. Nothing was changed.',
+  throw refusal('E_UNREACHABLE', {
+    message: 'No LogServer of the cluster is reachable.',
     hint: 'Start the servers; `vlog-dr assess` lists them.',
   });
 }

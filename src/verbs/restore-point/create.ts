@@ -1,6 +1,6 @@
 import { type Cli, orInterrupted, type Servers } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
@@ -20,8 +20,8 @@ export async function createPoint(
   const points = openPoints(connection);
   const taken = name && (await points.list(ownClusterKey(connection))).find((ref) => ref.name === name);
   if (taken)
-    throw new DrError('E_EXISTS', {
-      message: `${points.repository.url} already has a restore point named ${name} (${taken.id}). Nothing was changed.`,
+    throw refusal('E_EXISTS', {
+      message: `${points.repository.url} already has a restore point named ${name} (${taken.id}).`,
       hint: 'Choose another name.',
     });
   // A recovery from the point also needs the saved configuration or registers, which may be much older.

@@ -1,6 +1,6 @@
 import { type ConsentFlag, hasConsent, listSubjects } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { DrError, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
@@ -10,6 +10,7 @@ import { assertNotAlive } from '../../engines/native/liveness.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { encodeLogStep } from '../../plans/logSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
 import { endingText, intervals, titleOf } from '../../plans/text.ts';
@@ -27,7 +28,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
   const unrecorded = logs.filter(({ recorded }) => !recorded).map(({ logId }) => logId);
   const failed = new Map<LogId, DrError>();
   const recordIn = (logId: LogId): Step<Applying<RetirePlan>> => ({
-    name: `log ${logId}: record`,
+    name: encodeLogStep({ logId, action: 'record' }),
     describe: `Continue log ${logId} in a new loglet that records the store as retired.`,
     run: ({ cluster, plan }) => record(cluster, plan, logId),
     onError: (error) => {
@@ -59,7 +60,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
       const [first] = failed.values();
       if (first === undefined) return unrecorded;
       throw new DrError(first.code, {
-        message: `${server} is out of service, but this is not yet recorded in ${logsText([...failed.keys()])}: ${first.message}`,
+        message: `${server} is out of service, but this is not yet recorded in ${logsText([...failed.keys()])}: ${first.problem}`,
         hint: 'Fix the cause and resume the run. Until then, a recovery of these logs waits for that server.',
         cause: first,
       });
@@ -83,8 +84,8 @@ async function assertHolds(
   const now = planRetire({ ...observed, ...(staying && { staying }) });
   const holds = now.decision !== 'refuse' && now.stores.join() === plan.stores.join();
   if (holds && !losesMore(now, plan)) return observed.observation;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `The cluster has changed since the plan to retire ${plan.server} was made. ${now.problems.join(' ')} Nothing was changed.`,
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: `The cluster has changed since the plan to retire ${plan.server} was made. ${now.problems.join(' ')}`,
   });
 }
 

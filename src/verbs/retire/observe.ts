@@ -1,4 +1,4 @@
-import { DrError } from '../../core/errors.ts';
+import { refusal } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { assertCurrent } from '../../engines/native/currentRegister.ts';
@@ -16,8 +16,8 @@ export async function observeRetire(
 ): Promise<RetirePlanInput> {
   const observation = await observe(cluster);
   if (!observation.servers.some((one) => one.serverId === server))
-    throw new DrError('E_UNKNOWN_SERVER', {
-      message: `${server} is neither in the configuration nor named by any loglet. Nothing was changed.`,
+    throw refusal('E_UNKNOWN_SERVER', {
+      message: `${server} is neither in the configuration nor named by any loglet.`,
     });
   await assertCurrent(cluster, { seen: observation });
   return { observation, clusterName: cluster.name, server, consent };

@@ -1,5 +1,6 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { DrError, PortError } from '../../../src/core/errors.ts';
+import { DrError, NOTHING_CHANGED, NOTHING_WRITTEN, PortError } from '../../../src/core/errors.ts';
 import { explainFailure } from '../../../src/plans/runs/effect.ts';
 import { type JournalRecord, memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { listSteps } from '../../../src/plans/runs/store.ts';
@@ -24,8 +25,8 @@ async function fail(error: Error, failsIn?: string, earlier: readonly JournalRec
   return { outcome: failure.outcome, error: failure.error as DrError, records };
 }
 
-const unchanged = (code: DrError['code'] = 'E_CONFIG', message = 'It broke. Nothing was changed.') =>
-  new DrError(code, { message });
+const unchanged = (code: DrError['code'] = 'E_CONFIG', effect = NOTHING_CHANGED) =>
+  new DrError(code, { message: 'It broke.', effect });
 
 test('keeps the statement that nothing was changed if only read-only steps were begun', async () => {
   const error = unchanged();
@@ -33,17 +34,24 @@ test('keeps the statement that nothing was changed if only read-only steps were 
   expect((await fail(error)).error).toBe(error);
 });
 
-test.each([
-  'It broke. Nothing was changed.',
-  'It broke. Nothing was written.',
-  'It broke; nothing was changed.',
-  'It broke, and nothing was changed.',
-])('replaces "%s" with the steps that took effect', async (message) => {
-  const { error } = await fail(unchanged('E_CONFIG', message), 'second');
-  expect([error.code, error.message]).toEqual([
-    'E_CONFIG',
-    'It broke. Run R completed its steps up to "first", and their changes remain in effect. The step "second" did not finish, and may have taken effect in part.',
-  ]);
+test.each([NOTHING_CHANGED, NOTHING_WRITTEN])(
+  'replaces $text with the steps that took effect',
+  async (effect) => {
+    expect(unchanged('E_CONFIG', effect).message).toBe(`It broke. ${effect.text}`);
+    const { error } = await fail(unchanged('E_CONFIG', effect), 'second');
+    expect([error.code, error.message]).toEqual([
+      'E_CONFIG',
+      'It broke. Run R completed its steps up to "first", and their changes remain in effect. The step "second" did not finish, and may have taken effect in part.',
+    ]);
+  },
+);
+
+test('keeps an effect that describes a change', async () => {
+  const { error } = await fail(
+    new DrError('E_CONFIG', { message: 'It broke.', effect: 'It is sealed.' }),
+    'second',
+  );
+  expect(error.message).toMatch(/^It broke\. It is sealed\. Run R/);
 });
 
 test('reports the completed steps when access is denied halfway', async () => {
@@ -60,4 +68,14 @@ test('does not call a resumed run refused, even if it fails before it reaches it
   const { outcome, error } = await fail(outOfDate, undefined, records);
   expect(outcome).toBe('failed');
   expect(error.message).toMatch(/^It broke\. Run R completed its steps up to "first"/);
+});
+
+test('no error that a run can throw spells out that nothing was changed, because the run could not withdraw it', () => {
+  const src = new URL('../../../src/', import.meta.url);
+  const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter((file) =>
+    /^(verbs|plans|engines|log|repository)\/.*\.ts$/.test(file),
+  );
+  const spelled = /message:\s*[`'"].*Nothing was (changed|written)\./;
+  expect(files.length).toBeGreaterThan(100);
+  expect(files.filter((file) => spelled.test(readFileSync(new URL(file, src), 'utf8')))).toEqual([]);
 });

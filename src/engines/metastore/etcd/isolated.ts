@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
 import { decodeJson } from '../../../core/codec/chain.ts';
-import { DrError, PortError } from '../../../core/errors.ts';
+import { DrError, PortError, refusal } from '../../../core/errors.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
 import {
@@ -194,8 +194,8 @@ export async function restoreSnapshot(args: readonly string[]): Promise<void> {
 export function programFailed(program: keyof typeof PACKAGES, error: unknown): DrError | PortError {
   const { code, stderr, message } = error as { code?: unknown; stderr?: string; message?: string };
   if (code === 'ENOENT')
-    return new DrError('E_PROGRAM_MISSING', {
-      message: `Cannot find \`${program}\` in PATH. Nothing was changed.`,
+    return refusal('E_PROGRAM_MISSING', {
+      message: `Cannot find \`${program}\` in PATH.`,
       hint: `Install it (Debian, Ubuntu: \`apt-get install ${PACKAGES[program]}\`; macOS: \`brew install etcd\`), and run the command again.`,
       context: { program },
     });

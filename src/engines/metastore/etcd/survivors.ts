@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { cp, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import { exists, makeDirectory } from '../../../system/durableFile.ts';
 import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
 import type { EtcdCalls } from './cluster.ts';
@@ -146,7 +146,8 @@ async function copyDirectory(from: string, to: string): Promise<void> {
     await cp(from, half, { recursive: true, preserveTimestamps: true, errorOnExist: true });
   } catch (cause) {
     throw new DrError('E_DISK', {
-      message: `Could not copy ${from} to ${half}. The original is intact, and nothing was changed.`,
+      message: `Could not copy ${from} to ${half}. The original is intact.`,
+      effect: NOTHING_CHANGED,
       cause,
     });
   }
@@ -226,8 +227,8 @@ async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
 }
 
 function damaged(path: string, why: string): DrError {
-  return new DrError('E_BAD_SNAPSHOT', {
-    message: `${path} is not a valid etcd snapshot: ${why}. Nothing was changed.`,
+  return refusal('E_BAD_SNAPSHOT', {
+    message: `${path} is not a valid etcd snapshot: ${why}.`,
     hint: 'Use another snapshot, or omit it: the chain can also be rebuilt from the loglets.',
     context: { path },
   });

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { attempt, DrError, isPortError, PortError, reasonOf } from '../../../core/errors.ts';
+import { attempt, isPortError, PortError, reasonOf, refusal } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { ZooKeeperRegisters } from '../../../log/metastore/zookeeper/registers.ts';
 import { dropUnconfirmedWrites } from '../../../log/metastore/zookeeper/unconfirmed.ts';
@@ -26,8 +26,8 @@ export async function copyDataDirectory(source: string, copy: string): Promise<v
   const files = await listStateFiles(source);
   if (files.some(({ kind }) => kind === 'snapshot')) return await createVersionDir(copy, files);
   const listing = await readdir(source).catch((error: unknown) => reasonOf(error));
-  throw new DrError('E_USAGE', {
-    message: `${source} ${typeof listing === 'string' ? `cannot be read: ${listing}` : 'holds no ZooKeeper snapshot.'} Nothing was changed.`,
+  throw refusal('E_USAGE', {
+    message: `${source} ${typeof listing === 'string' ? `cannot be read: ${listing}` : 'holds no ZooKeeper snapshot.'}`,
     hint: "Pass a member's `dataDir`, which contains `version-2`. If the member has a separate `dataLogDir`, copy the files of both into one directory.",
   });
 }

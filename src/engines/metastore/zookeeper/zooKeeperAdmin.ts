@@ -4,7 +4,7 @@ import type { MemberConfig } from '../../../config/members.ts';
 import type { ZooKeeperMetaStoreConfig } from '../../../config/schema.ts';
 import { listZooKeeperMembers, type ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { attempt, DrError, isPortError, PortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, PortError, refusal } from '../../../core/errors.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import {
@@ -128,8 +128,8 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
 
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorContents> {
     if (source.origin === 'snapshot')
-      throw new DrError('E_USAGE', {
-        message: '--snapshot applies only to etcd. Nothing was changed.',
+      throw refusal('E_USAGE', {
+        message: '--snapshot applies only to etcd.',
         hint: "Pass a copy of a ZooKeeper member's data directory with --data-dir.",
       });
     const member =

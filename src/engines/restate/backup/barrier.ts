@@ -1,4 +1,4 @@
-import { attempt, DrError, isPortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { changedSince, standstill, withheld } from '../../../core/restate/atPoint.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
@@ -92,8 +92,8 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
   const before = await cluster.registers.readAll();
   const { logs, defaultReplication: usual } = chainsIn(before.get(CHAINS));
   if (usual === undefined)
-    throw new DrError('E_NO_INSTANT', {
-      message: "This cluster's logs are not replicated, so they cannot be paused. Nothing was changed.",
+    throw refusal('E_NO_INSTANT', {
+      message: "This cluster's logs are not replicated, so they cannot be paused.",
     });
   let sealedFrom = clock.now();
   let found: { readonly at: number; readonly chains: Chains; readonly registers: RegisterSet };

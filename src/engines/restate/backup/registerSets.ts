@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, isPortError, NOTHING_WRITTEN, refusal } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { idOf, type SetBackups } from '../../../repository/restate/registerSets.ts';
@@ -43,11 +43,11 @@ export async function saveSet(
 export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
   const [only, ...others] = await backups.clusters();
   if (only !== undefined && others.length === 0) return only;
-  throw new DrError('E_CONFIG', {
+  throw refusal('E_CONFIG', {
     message:
       only === undefined
-        ? 'The repository holds no backup of a Restate cluster. Nothing was changed.'
-        : `The repository holds backups of several clusters: ${[only, ...others].join(', ')}. Nothing was changed.`,
+        ? 'The repository holds no backup of a Restate cluster.'
+        : `The repository holds backups of several clusters: ${[only, ...others].join(', ')}.`,
     hint: 'Add `cluster.fingerprint` to the configuration.',
   });
 }
@@ -72,7 +72,8 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
   const { set, ...from } = await readRegisters(cluster);
   if (!set.has(NODES))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `Cannot read the metadata store (${from.because}), and no reachable node has a cached copy of it. Nothing was written.`,
+      message: `Cannot read the metadata store (${from.because}), and no reachable node has a cached copy of it.`,
+      effect: NOTHING_WRITTEN,
       hint: 'Run `vlog-dr assess` to see which data survives and what to do next.',
     });
   return { ...owned(set, expected), ...from };
@@ -104,12 +105,14 @@ function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner
   const nodes = register && decodeNodes(register.bytes);
   if (nodes?.ok !== true)
     throw new DrError('E_CORRUPT', {
-      message: `Cannot read ${NODES}. ${nodes?.problem ?? ''} Nothing was written.`,
+      message: `Cannot read ${NODES}. ${nodes?.problem ?? ''}`,
+      effect: NOTHING_WRITTEN,
     });
   const { clusterName: name, fingerprint } = nodes.value;
   if (name !== expected.name || (expected.fingerprint ?? fingerprint) !== fingerprint)
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `The nodes belong to cluster ${name} with fingerprint ${fingerprint}, but the configuration expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}. Nothing was written.`,
+      message: `The nodes belong to cluster ${name} with fingerprint ${fingerprint}, but the configuration expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}.`,
+      effect: NOTHING_WRITTEN,
       hint: 'If the cluster was provisioned again after its metadata was lost, stop it: its nodes overwrite the old log-stores.',
       context: { name, fingerprint: String(fingerprint) },
     });

@@ -1,4 +1,4 @@
-import { DrError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { type ClusterNode, NODES, type NodesConfiguration } from '../../../core/restate/values.ts';
@@ -19,8 +19,8 @@ export function assertOneRestateCluster(observed: readonly NodeEvidence[]): void
   }
   if (addresses.size < 2) return;
   const sides = [...addresses].map(([fingerprint, own]) => `fingerprint ${fingerprint} at ${own.join(', ')}`);
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `The addresses lead to ${addresses.size} different clusters: ${sides.join('; ')}. Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `The addresses lead to ${addresses.size} different clusters: ${sides.join('; ')}.`,
     hint: 'Stop the nodes of the cluster that you do not want to keep. `vlog-dr assess` shows which one the configuration names.',
   });
 }

@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { isPortError, refusal } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 
@@ -64,8 +64,8 @@ async function namedBackup(backups: SetBackups, clusters: readonly bigint[], id:
     const found = await backups.find(fingerprint, id);
     if (found !== undefined) return found;
   }
-  throw new DrError('E_BAD_SNAPSHOT', {
-    message: `Backup ${id} does not exist in ${backups.repository.url}. Nothing was changed.`,
+  throw refusal('E_BAD_SNAPSHOT', {
+    message: `Backup ${id} does not exist in ${backups.repository.url}.`,
     hint: 'Run `vlog-dr backups list` to see the available backups.',
   });
 }

@@ -135,7 +135,7 @@ export class BuiltinStore extends NodeRegisters {
     if (there !== undefined)
       throw new PortError('conflict', {
         subject: 'restate fill',
-        message: 'the store already belongs to another cluster. Nothing was written',
+        message: 'the store already belongs to another cluster',
       });
     await this.#provisionOneOf(nodes, ours);
   }
@@ -151,7 +151,7 @@ export class BuiltinStore extends NodeRegisters {
     if (first === undefined)
       throw new PortError('unavailable', {
         subject: 'restate fill',
-        message: 'no node is waiting for a metadata store to be provisioned. Nothing was written',
+        message: 'no node is waiting for a metadata store to be provisioned',
       });
     const request = { nodes_configuration: Buffer.from(nodes.bytes) };
     await this.client.ask(first.address, { method: `${SERVER}/Provision`, request, changes: true });

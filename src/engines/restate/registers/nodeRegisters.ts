@@ -127,7 +127,7 @@ export class NodeRegisters implements RegisterStore {
     if (outcome.outcome === 'conflict')
       throw new PortError('conflict', {
         subject: 'restate metadata store',
-        message: 'it was changed concurrently. Nothing was written',
+        message: 'it was changed concurrently',
         isTransient: true,
       });
   }

@@ -1,4 +1,4 @@
-import { DrError, ignorePortError } from '../../../core/errors.ts';
+import { ignorePortError, refusal } from '../../../core/errors.ts';
 import { parseMoment, resolveMoment } from '../../../core/moment.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -24,8 +24,8 @@ export async function toAbsoluteTime({ cluster, clock, reporter }: Deps, text: s
   const sorted = dates.filter((date) => date !== undefined).sort((a, b) => a - b);
   const now = sorted[Math.floor((sorted.length - 1) / 2)];
   if (now === undefined)
-    throw new DrError('E_USAGE', {
-      message: `"${text}" is counted from the clocks of the nodes, but no node reports its time. Nothing was changed.`,
+    throw refusal('E_USAGE', {
+      message: `"${text}" is counted from the clocks of the nodes, but no node reports its time.`,
       hint: `Start a node, or give an absolute time. By the clock of this machine, it would be ${countFrom(clock.now())}.`,
     });
   reporter.note(`By the clocks of the nodes, "${text}" is ${countFrom(now)}.`);

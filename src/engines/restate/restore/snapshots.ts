@@ -1,5 +1,5 @@
 import { sha256 } from '../../../core/canonical.ts';
-import { DrError, ignorePortError } from '../../../core/errors.ts';
+import { DrError, ignorePortError, NoChange } from '../../../core/errors.ts';
 import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
@@ -32,7 +32,8 @@ function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): Par
 export class SnapshotDamage extends DrError {
   constructor({ key, message }: Damage) {
     super('E_PLAN_OUT_OF_DATE', {
-      message: `${message} The nodes were not changed.`,
+      message,
+      effect: new NoChange('The nodes were not changed.'),
       hint: 'Plan again. The new plan uses an older base, or names the latest moment that can still be restored.',
       context: { objects: [key] },
     });

@@ -7,7 +7,14 @@ import {
   type Segment,
 } from '../../../core/chain.ts';
 import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
-import { DrError, isFailure, isPortError, type PortError } from '../../../core/errors.ts';
+import {
+  DrError,
+  type Effect,
+  isFailure,
+  isPortError,
+  NOTHING_WRITTEN,
+  type PortError,
+} from '../../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../../core/generation.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
 import type { MetaStore } from '../../metaStore.ts';
@@ -40,7 +47,7 @@ export async function install(ctx: LogContext, chain: Chain, descriptor: Descrip
  */
 export async function replaceChain(
   ctx: LogContext,
-  { from, to, effect }: { from: Chain | undefined; to: Chain; effect: string },
+  { from, to, effect }: { from: Chain | undefined; to: Chain; effect: Effect },
 ): Promise<Installed> {
   const deadline = ctx.clock.now() + ctx.patience.installTimeoutMs;
   let mayBeWritten = false;
@@ -77,13 +84,15 @@ function isForGood(error: PortError): boolean {
 function settle(to: Chain, current: Chain | undefined): Installed {
   if (current === undefined)
     throw new DrError('E_METASTORE_LOST', {
-      message: `The register of log ${to.logId} is empty, although version ${to.version} was meant to replace an earlier version. Nothing was written.`,
+      message: `The register of log ${to.logId} is empty, although version ${to.version} was meant to replace an earlier version.`,
+      effect: NOTHING_WRITTEN,
     });
   if (compareMoments(current, to) === 0 && chainDigest(current) === chainDigest(to))
     return { installed: true, current };
   if (compareMoments(current, to) >= 0) return { installed: false, current };
   throw new DrError('E_STALE_REGISTER', {
-    message: `The register of log ${to.logId} went back to version ${current.version} while version ${to.version} was being installed. Nothing was written.`,
+    message: `The register of log ${to.logId} went back to version ${current.version} while version ${to.version} was being installed.`,
+    effect: NOTHING_WRITTEN,
   });
 }
 
@@ -128,11 +137,12 @@ export async function writeRequired(
   ctx: LogContext,
   chain: Chain,
   repositoryId: string | undefined,
-  effect: string,
+  effect: Effect,
 ): Promise<void> {
   if (ctx.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, but no repository is configured. ${effect}`,
+      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, but no repository is configured.`,
+      effect,
       hint: 'Configure the repository of this cluster.',
     });
   try {
@@ -140,7 +150,8 @@ export async function writeRequired(
   } catch (error) {
     if (!isPortError(error)) throw error;
     throw new DrError(error.failure === 'denied' ? 'E_DENIED' : 'E_REPOSITORY_UNAVAILABLE', {
-      message: `The snapshot of version ${chain.version} of log ${ctx.logId} could not be written (${error.message}). ${effect}`,
+      message: `The snapshot of version ${chain.version} of log ${ctx.logId} could not be written (${error.message}).`,
+      effect,
       cause: error,
     });
   }
@@ -153,7 +164,7 @@ export async function writeRequired(
 async function assertRepository(
   ctx: LogContext,
   repositoryId: string | undefined,
-  effect: string,
+  effect: Effect,
 ): Promise<void> {
   if (repositoryId === undefined || ctx.snapshots === undefined) return;
   const found = await ctx.snapshots.repositoryId();

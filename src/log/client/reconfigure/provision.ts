@@ -1,7 +1,7 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { type Descriptor, type LogletKind, successorDescriptor } from '../../../core/descriptor.ts';
 import type { Durability } from '../../../core/durability.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import {
   compareGenerations,
   describeGeneration,
@@ -46,7 +46,7 @@ export function chooseSuccessor(
   ctx: LogContext,
   chain: Chain,
   live: LiveServers,
-  { request, effect }: { request: SuccessorRequest; effect: string },
+  { request, effect }: { request: SuccessorRequest; effect: Effect },
 ): Chosen {
   const retired = new Set([...chain.retired, ...(request.retire ?? [])]);
   const excluded = new Set(request.exclude);
@@ -66,7 +66,8 @@ export function chooseSuccessor(
     problems = choice.problems;
   }
   throw new DrError('E_NO_ADMISSIBLE_NODESET', {
-    message: `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${problems.join(' ')}${inBrackets(live.complaints)} ${effect}`,
+    message: `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${problems.join(' ')}${inBrackets(live.complaints)}`,
+    effect,
     context: { candidates: live.candidates.map((one) => one.serverId) },
   });
 }
@@ -196,8 +197,8 @@ export async function probeServers(
 export function stopIfLater(live: LiveServers, generation: Generation): void {
   const held = live.generation;
   if (held === undefined || compareGenerations(held, generation) <= 0) return;
-  throw new DrError('E_STALE_GENERATION', {
-    message: `A server is at generation ${describeGeneration(held)}, but this chain is at generation ${describeGeneration(generation)}, so a recovery has taken over the cluster. Nothing was changed.`,
+  throw refusal('E_STALE_GENERATION', {
+    message: `A server is at generation ${describeGeneration(held)}, but this chain is at generation ${describeGeneration(generation)}, so a recovery has taken over the cluster.`,
     context: { held, generation },
   });
 }

@@ -1,6 +1,6 @@
 import { type Chain, lastSegment } from '../../../core/chain.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { storesOf } from '../../loglets/kinds.ts';
 import type { LogContext } from '../context.ts';
@@ -57,7 +57,7 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
       prove(ctx, chain),
       storesOf(lastSegment(chain), ctx.logServers).states(),
     ]);
-    const first = chooseSuccessor(ctx, chain, live, { request, effect: 'Nothing was changed.' });
+    const first = chooseSuccessor(ctx, chain, live, { request, effect: NOTHING_CHANGED });
     const isEndDecided = request.isEndDecided === true;
     const [sealed, { stores, successor }] = await Promise.all([
       sealLast(ctx, chain),

@@ -1,5 +1,5 @@
 import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, type Effect, isPortError } from '../../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
 import { assertRoom } from '../../../core/registerSize.ts';
@@ -92,9 +92,10 @@ function unsealable(
   });
 }
 
-export function contradicted(segment: Segment, gap: Contradiction, effect: string): DrError {
+export function contradicted(segment: Segment, gap: Contradiction, effect: Effect): DrError {
   return new DrError('E_CONTRADICTION', {
-    message: `${contradictionText(gap, `loglet ${segment.logletId}`)} ${effect}`,
+    message: `${contradictionText(gap, `loglet ${segment.logletId}`)}`,
+    effect,
     hint:
       gap.lackedBy.length > 0
         ? `Stop ${gap.lackedBy.join(', ')}, then run the command again.`

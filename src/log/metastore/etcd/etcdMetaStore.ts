@@ -205,7 +205,7 @@ async function compareAndSet(
   }
   throw new PortError('unavailable', {
     subject: `etcd compareAndSet ${logId}`,
-    message: `the same value was rewritten concurrently ${TRIES} times. Nothing was written`,
+    message: `the same value was rewritten concurrently ${TRIES} times`,
   });
 }
 

@@ -75,7 +75,7 @@ export class EtcdRegisterStore implements RegisterStore {
       if (value === undefined || number === undefined)
         throw new PortError('corrupt', {
           subject: `etcd get ${key}`,
-          message: 'found a value without its version, or a version without its value. Nothing was changed',
+          message: 'found a value without its version, or a version without its value',
         });
       return { version: number, bytes: value };
     });
@@ -112,7 +112,7 @@ export class EtcdRegisterStore implements RegisterStore {
     if (differs !== undefined)
       throw new PortError('conflict', {
         subject: 'etcd fill',
-        message: `the store is not empty: ${differs} holds a different value. Nothing was written`,
+        message: `the store is not empty: ${differs} holds a different value`,
       });
     const missing = inFillOrder(set).filter(([key]) => !there.has(key));
     for (const part of toBatches(missing, this.#options.maxRequestBytes ?? DEFAULT_REQUEST_BYTES)) {

@@ -1,7 +1,7 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
 import { decodeJson, decodeRegister, metaStoreIdentitySchema } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
-import { DrError, PortError, UnknownVersion } from '../../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { EtcdBatches, RANGE } from './batching.ts';
 import { EtcdError } from './failures.ts';
@@ -199,7 +199,8 @@ export class EtcdRegisters {
   assertBelongs(held: ClusterId, asked: ClusterId | undefined): void {
     if (asked === undefined || held === asked) return;
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `The registers under ${this.keys.logs} in etcd belong to cluster ${held}, not to ${asked}. Nothing was written.`,
+      message: `The registers under ${this.keys.logs} in etcd belong to cluster ${held}, not to ${asked}.`,
+      effect: NOTHING_WRITTEN,
       hint: 'Check `metaStore.prefix` and `cluster.id`.',
       context: { held, asked },
     });
@@ -210,7 +211,7 @@ export class EtcdRegisters {
     if (decoded.success) return decoded.data;
     throw new PortError('corrupt', {
       subject: 'etcd list',
-      message: `${JSON.stringify(key)} is not a register, so another application is writing under this prefix. Nothing was changed`,
+      message: `${JSON.stringify(key)} is not a register, so another application is writing under this prefix`,
     });
   }
 }

@@ -75,7 +75,7 @@ export async function compareAndSet(
   }
   throw new PortError('unavailable', {
     subject: `zookeeper compareAndSet ${logId}`,
-    message: `the register was rewritten concurrently ${TRIES} times. Nothing was written`,
+    message: `the register was rewritten concurrently ${TRIES} times`,
   });
 }
 

@@ -7,7 +7,7 @@ import {
   metaStoreIdentitySchema,
 } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
-import { DrError, PortError, UnknownVersion } from '../../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import type { ZooKeeperSession } from '../../zookeeper/session.ts';
@@ -95,7 +95,7 @@ export class ZooKeeperRegisters {
       if (parsed.success) return parsed.data;
       throw new PortError('corrupt', {
         subject: 'zookeeper list',
-        message: `${JSON.stringify(name)} in ${this.#describe(PATHS.logs)} is not a register, so another application is writing under this path. Nothing was changed`,
+        message: `${JSON.stringify(name)} in ${this.#describe(PATHS.logs)} is not a register, so another application is writing under this path`,
       });
     });
   }
@@ -146,7 +146,8 @@ export class ZooKeeperRegisters {
   assertBelongs(held: ClusterId, asked = this.#clusterId): void {
     if (asked === undefined || held === asked) return;
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `The registers under ${this.#describe(PATHS.logs)} in ZooKeeper belong to cluster ${held}, not to ${asked}. Nothing was written.`,
+      message: `The registers under ${this.#describe(PATHS.logs)} in ZooKeeper belong to cluster ${held}, not to ${asked}.`,
+      effect: NOTHING_WRITTEN,
       hint: 'Check the path in `metaStore.url`, and `cluster.id`.',
       context: { held, asked },
     });

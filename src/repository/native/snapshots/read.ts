@@ -1,4 +1,4 @@
-import { DrError } from '../../../core/errors.ts';
+import { DrError, type Effect, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import {
   compareMoments,
   describeGeneration,
@@ -145,7 +145,8 @@ export function badSnapshot(store: SnapshotStore, ref: SnapshotRef, problem: str
 
 export function fenced(store: SnapshotStore, ref: SnapshotRef, recovery: Generation): DrError {
   return new DrError('E_FENCED', {
-    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. That chain can no longer be extended, and nothing was written.`,
+    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. That chain can no longer be extended.`,
+    effect: NOTHING_WRITTEN,
     context: { logId: ref.logId, version: ref.version, recovery },
   });
 }
@@ -156,7 +157,8 @@ export function contradiction(
   digests: { ours: string; theirs: string },
 ): DrError {
   return new DrError('E_CONTRADICTION', {
-    message: `${store.repository.url} holds a different chain for ${describeRef(ref)}: its digest is ${digests.theirs}, and this chain's is ${digests.ours}. Nothing was written.`,
+    message: `${store.repository.url} holds a different chain for ${describeRef(ref)}: its digest is ${digests.theirs}, and this chain's is ${digests.ours}.`,
+    effect: NOTHING_WRITTEN,
     context: { logId: ref.logId, version: ref.version, ...digests },
   });
 }
@@ -172,11 +174,12 @@ export function givenUp(ref: SnapshotRef, by: string): DrError {
 export function wrongRepository(
   { url }: Pick<Repository, 'url'>,
   { logId, repositoryId, found }: { logId: LogId; repositoryId: string; found: string | undefined },
-  effect: string,
+  effect: Effect,
 ): DrError {
   const there = found === undefined ? 'no repository yet' : `repository ${found}`;
   return new DrError('E_WRONG_REPOSITORY', {
-    message: `Log ${logId} requires snapshots in repository ${repositoryId}, but ${url} holds ${there}. ${effect}`,
+    message: `Log ${logId} requires snapshots in repository ${repositoryId}, but ${url} holds ${there}.`,
+    effect,
     context: { logId, required: repositoryId, found: found ?? null },
   });
 }

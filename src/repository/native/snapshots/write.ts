@@ -1,5 +1,5 @@
 import { type Chain, chainDigest } from '../../../core/chain.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import { compareMoments, sameGeneration } from '../../../core/generation.ts';
 import {
   gapDocument,
@@ -236,7 +236,8 @@ export function intactObject(writer: SnapshotWriter, found: Found): LogDocument 
 function assertOurs(writer: SnapshotWriter, chain: Chain): void {
   if (chain.clusterId === writer.clusterId) return;
   throw new DrError('E_WRONG_CLUSTER', {
-    message: `The chain of log ${chain.logId} belongs to cluster ${chain.clusterId}, not to ${writer.clusterId}. Nothing was written.`,
+    message: `The chain of log ${chain.logId} belongs to cluster ${chain.clusterId}, not to ${writer.clusterId}.`,
+    effect: NOTHING_WRITTEN,
   });
 }
 

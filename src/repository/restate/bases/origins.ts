@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { digestSchema, type Frozen } from '../../../core/codec/common.ts';
-import { DrError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
@@ -45,8 +45,8 @@ export async function readOrigin(repository: OriginSource, fingerprint: bigint):
   const key = originKey(fingerprint);
   const found = await readObject(repository, key, (bytes) => decodeSigned(originSchema, bytes));
   if (found === undefined || found.ok) return found?.value;
-  throw new DrError('E_BAD_SNAPSHOT', {
-    message: `${key} in ${repository.url} cannot be used. ${found.problem} Nothing was changed.`,
+  throw refusal('E_BAD_SNAPSHOT', {
+    message: `${key} in ${repository.url} cannot be used. ${found.problem}`,
     hint: 'Set `cluster.fingerprint` to the cluster that you want to restore. `vlog-dr restore-point list` shows the fingerprints.',
     context: { key },
   });

@@ -1,6 +1,13 @@
 import { consentFlags } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError, messageOf } from '../../../core/errors.ts';
+import {
+  DrError,
+  type Effect,
+  isPortError,
+  messageOf,
+  NOTHING_CHANGED,
+  refusal,
+} from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
@@ -174,9 +181,9 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
   const contradicted = refused.find((log) => log.verdict === 'contradiction');
   if (contradicted !== undefined) throw contradiction(contradicted);
   const large = refused.find(({ tooLarge }) => tooLarge !== undefined);
-  if (large !== undefined)
-    throw new DrError('E_CHAIN_TOO_LARGE', {
-      message: `${large.tooLarge} Nothing was changed.`,
+  if (large?.tooLarge !== undefined)
+    throw refusal('E_CHAIN_TOO_LARGE', {
+      message: large.tooLarge,
       context: { logId: large.logId },
     });
   const needs = consentFlags(refused.flatMap((log) => log.needs));
@@ -184,8 +191,8 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
   const unsealable = refused.find((log) => log.lastSegment === 'unsealable');
   const holdsUp = plan.logs.some(({ decision }) => decision === 'install');
   const because = holdsUp ? ' Fencing the servers for the other logs would lock out its register.' : '';
-  throw new DrError(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
-    message: `${whyRefused(first)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because} Nothing was changed.`,
+  throw refusal(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
+    message: `${whyRefused(first)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because}`,
     hint:
       needs.length > 0
         ? `Bring back the servers that can resolve this, or accept the risk with ${needs.join(' ')}.`
@@ -203,8 +210,8 @@ function whyRefused(log: LogPlan): string {
 function contradiction(log: LogPlan): DrError {
   const problems = log.problems.filter((problem) => problem.weighs === 'contradiction');
   const isFork = problems.some((problem) => problem.kind === 'fork');
-  return new DrError(isFork ? 'E_FORK' : 'E_CONTRADICTION', {
-    message: `Log ${log.logId}: ${problems.map((problem) => problem.message).join(' ')} Nothing was changed.`,
+  return refusal(isFork ? 'E_FORK' : 'E_CONTRADICTION', {
+    message: `Log ${log.logId}: ${problems.map((problem) => problem.message).join(' ')}`,
     context: { logId: log.logId },
   });
 }
@@ -214,8 +221,7 @@ async function assertPlanHolds(input: ApplyInput): Promise<void> {
   // Also plan the registers that have become correct in the meantime, because they no longer hold the values on which
   // the plan was based.
   const again = await planAgain(input, { renew: true });
-  if (fingerprintOf(again, plan) !== fingerprintOf(plan))
-    throw outOfDate(plan, again, 'Nothing was changed.');
+  if (fingerprintOf(again, plan) !== fingerprintOf(plan)) throw outOfDate(plan, again, NOTHING_CHANGED);
   const givenUp = plan.logs.filter((log) => log.decision === 'install' && log.lastSegment === 'unsealable');
   await assertNotAlive(
     input.cluster,
@@ -239,9 +245,10 @@ async function planAgain(
   });
 }
 
-function outOfDate(plan: RebuildPlan, again: RebuildPlan, effect: string): DrError {
+function outOfDate(plan: RebuildPlan, again: RebuildPlan, effect: Effect): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `The cluster has changed since plan ${plan.planId.slice(0, 12)} was made: ${whatChanged(plan, again)}. ${effect}`,
+    message: `The cluster has changed since plan ${plan.planId.slice(0, 12)} was made: ${whatChanged(plan, again)}.`,
+    effect,
     context: { planId: plan.planId },
   });
 }
@@ -277,8 +284,8 @@ async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPl
     // prove the logs that are left out now.
     const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
     if (left.length > 0)
-      throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-        message: `Could not claim generation ${describeGeneration(generation)} in the repository (${messageOf(error)}), which may be needed later to prove ${logsText(left)}. Nothing was changed.`,
+      throw refusal('E_REPOSITORY_UNAVAILABLE', {
+        message: `Could not claim generation ${describeGeneration(generation)} in the repository (${messageOf(error)}), which may be needed later to prove ${logsText(left)}.`,
         cause: error,
       });
     cluster.reporter.warn(
@@ -287,8 +294,8 @@ async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPl
     return { outcome: 'claimed' } as const;
   });
   if (claim.outcome === 'claimed') return;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Another recovery (${claim.by}) has claimed generation ${generation.number}. Nothing was changed.`,
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: `Another recovery (${claim.by}) has claimed generation ${generation.number}.`,
   });
 }
 

@@ -9,7 +9,6 @@ import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/
 import { chainsOf, once } from '../../../core/reconstruct/order.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
-import { listOf } from '../../../core/text.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
@@ -59,16 +58,6 @@ function oldControlPlaneCouldExtend(
     const rules = successorTerms(info, chains)?.nextRules;
     return rules === undefined ? unfenced.length > 0 : canHostSuccessor(rules, unfenced);
   });
-}
-
-/** The operator's statements as consent flags. */
-export function listGiven(consent: Consent): ConsentFlag[] {
-  return listOf<Risk>(
-    ...[...consent.acceptLoss].sort().map((subject): Risk => ({ kind: 'accept-loss', subject })),
-    ...[...consent.acceptUnproven].sort().map((subject): Risk => ({ kind: 'accept-unproven', subject })),
-    consent.oldMetaStoreDestroyed && { kind: 'old-metastore-destroyed' },
-    consent.repositoryDestroyed === true && { kind: 'repository-destroyed' },
-  ).map(encodeConsent);
 }
 
 /** Returns the consents that were given when the plan was made. */

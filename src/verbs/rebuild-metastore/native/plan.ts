@@ -1,6 +1,6 @@
 import { digestOf } from '../../../core/canonical.ts';
 import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/chain.ts';
-import { missingFlags } from '../../../core/consent.ts';
+import { listGiven, missingFlags } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { outdated } from '../../../core/findings/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
@@ -14,7 +14,7 @@ import { logsIn, type Reconstruction, reconstructLog } from '../../../core/recon
 import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type AssumingLog, assumptions, staleRepository, trustedTrim } from './assumptions.ts';
-import { consentNeeded, describeSegments, describeServer, distinctSets, listGiven } from './consent.ts';
+import { consentNeeded, describeSegments, describeServer, distinctSets } from './consent.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /**

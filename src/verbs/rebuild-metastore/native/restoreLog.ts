@@ -22,6 +22,7 @@ import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { sealOn } from '../../../log/loglets/stores.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Applying, WriteLines } from '../../../plans/flow.ts';
+import { encodeLogStep } from '../../../plans/logSteps.ts';
 import {
   forLog,
   type Procedure,
@@ -308,7 +309,7 @@ function tookAppends(state: LogletState): boolean {
  */
 export function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
   return written.from({
-    name: `log ${log.logId}: write the other side to a file`,
+    name: encodeLogStep({ logId: log.logId, action: 'write the other side to a file' }),
     describe: `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. If that fails, nothing is changed.`,
     run: (input) => write(input, log, leftIn(log.sides)),
   });

@@ -1,7 +1,7 @@
 import type { Options } from '../../../cli/options.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
-import { DrError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
@@ -65,8 +65,8 @@ export async function rebuildRegisters(
   const answering = observation.nodes.filter(({ answer }) => answer.kind === 'answered');
   stage.done(`${answering.length} of ${observation.nodes.length} nodes answer`);
   if (answering.length === 0)
-    throw new DrError('E_UNREACHABLE', {
-      message: `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} is reachable. Nothing was changed. A rebuild needs reachable log-servers.`,
+    throw refusal('E_UNREACHABLE', {
+      message: `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} is reachable. A rebuild needs reachable log-servers.`,
       hint: 'Start the nodes, or check their addresses. Do not restart nodes that are still running, because they hold the registers in memory.',
     });
   const { plan } = planRegisters({
@@ -138,14 +138,14 @@ function shouldRestore({ repositoryAhead, decision }: RegistersPlan): boolean {
 }
 
 function refuseUnlessApplicable(plan: RegistersPlan): void {
-  const message = `${plan.problems.join(' ')} Nothing was changed.`;
+  const message = plan.problems.join(' ');
   if (plan.verdict === 'contradiction')
-    throw new DrError('E_CONTRADICTION', {
-      message: message,
+    throw refusal('E_CONTRADICTION', {
+      message,
       hint: 'Supply the missing information, and plan again.',
     });
   if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
-    throw new DrError('E_METASTORE_UNAVAILABLE', { message: message });
+    throw refusal('E_METASTORE_UNAVAILABLE', { message });
   if (shouldRestore(plan))
     refuseByDecision(
       plan,

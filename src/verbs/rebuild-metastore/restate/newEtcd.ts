@@ -1,6 +1,5 @@
 import { z } from 'zod';
-import { usageError } from '../../../cli/options.ts';
-import { DrError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
@@ -51,9 +50,9 @@ export function etcdSteps(
   const run = async (input: RegistersApplyInput): Promise<void> => {
     const { admin, reporter = silentReporter } = input;
     if (admin === undefined)
-      throw usageError(
-        'This plan makes a new etcd, but the configuration names no etcd members. Nothing was changed.',
-      );
+      throw refusal('E_USAGE', {
+        message: 'This plan makes a new etcd, but the configuration names no etcd members.',
+      });
     await runSteps(steps, {
       ...withSaved(input, saved),
       admin,
@@ -72,8 +71,8 @@ async function copySurvivors({ admin, made, journal }: NewEtcdApply): Promise<vo
     const found = await admin.read({ origin, name }, { runId: journal.runId });
     const version = found.registers.get(CHAINS)?.version;
     if (version === registers[CHAINS] && found.registers.size === Object.keys(registers).length) continue;
-    throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `The registers in ${name} have changed since the plan was made, so something is still writing to it. Nothing was changed.`,
+    throw refusal('E_PLAN_OUT_OF_DATE', {
+      message: `The registers in ${name} have changed since the plan was made, so something is still writing to it.`,
       context: { survivor: name },
     });
   }

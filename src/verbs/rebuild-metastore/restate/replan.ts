@@ -1,5 +1,5 @@
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
-import { DrError } from '../../../core/errors.ts';
+import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
@@ -24,7 +24,7 @@ import type { NewEtcd, RegistersPlan } from './schema.ts';
  */
 export async function replanAndSave(
   input: RegistersApplyInput,
-  effect = 'Nothing was changed.',
+  effect: Effect = NOTHING_CHANGED,
 ): Promise<SavedRebuild> {
   const { deps, extra, plan, keep, journal, admin } = input;
   const { newEtcd: planned } = plan;
@@ -48,7 +48,8 @@ export async function replanAndSave(
   const changes = worsened(plan, now);
   if (changes.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `The situation has become worse since plan ${plan.planId.slice(0, 12)} was made: ${changes.join('; ')}. ${effect}`,
+      message: `The situation has become worse since plan ${plan.planId.slice(0, 12)} was made: ${changes.join('; ')}.`,
+      effect,
       context: { planId: plan.planId },
     });
   return { plan: now, keptAs: await keep.save(journal.runId, again.values) };

@@ -11,6 +11,7 @@ import { askAll, describeReplies } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { stopIfFenced } from '../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/flow.ts';
+import { encodeLogStep } from '../../../plans/logSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
   type Procedure,
@@ -61,7 +62,9 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
     return { ...step, onError: noteFailure(step.name) };
   };
   const repairLog = async (input: Input, planned: LogRepair): Promise<void> => {
-    const now = await stillDue(input.cluster, planned).catch(noteFailure(`log ${planned.logId}: check`));
+    const now = await stillDue(input.cluster, planned).catch(
+      noteFailure(encodeLogStep({ logId: planned.logId, action: 'check' })),
+    );
     const pace = new Pace(input.cluster.clock, plan.bandwidthMiB);
     if (now !== undefined)
       await runSteps(logSteps(now.log).map(tolerant), { ...input, chain: now.chain, pace });
@@ -109,13 +112,13 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
   return listOf<Step<LogInput>>(
     ...segments.flatMap((segment) => [
       segment.close && {
-        name: `log ${logId}, segment ${segment.index}: close`,
+        name: encodeLogStep({ logId, segment: segment.index, action: 'close' }),
         describe: `Notify ${segment.close.servers.join(', ')} that segment ${segment.index} of log ${logId} ended at ${segment.end}.`,
         run: (input: LogInput) => closeCopies(input, segment),
       },
       ...segment.copies.map((copy) =>
         copyStep(
-          `log ${logId}, segment ${segment.index}: complete ${copy.server}`,
+          encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
           `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, from ${copy.sources.join(', ')}.`,
           (input) => repairCopy(input, segment, copy),
         ),
@@ -123,13 +126,13 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ]),
     ...listDeliveries(log).map((delivery) =>
       copyStep(
-        `log ${logId}: copy to ${delivery.to.serverId}`,
+        encodeLogStep({ logId, action: `copy to ${delivery.to.serverId}` }),
         `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to.serverId}.`,
         ({ cluster, chain, pace }, progress) => deliver(cluster, chain, delivery, { pace, progress }),
       ),
     ),
     moved.length > 0 && {
-      name: `log ${logId}: record the copies`,
+      name: encodeLogStep({ logId, action: 'record the copies' }),
       describe: `Record the new locations of the copies of ${listed(moved)} in the chain of log ${logId}. Appends continue.`,
       run: ({ cluster }) => recordCopies(cluster, log),
     },

@@ -1,6 +1,6 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PlanKind } from '../../../plans/flow.ts';
@@ -119,8 +119,8 @@ export const restateRepairKind: PlanKind<RestateRepairPlan> = {
   },
   refuseUnlessApplicable: ({ decision, problems }) => {
     if (decision !== 'refuse') return;
-    const message = `${problems.join(' ')} Nothing was changed.`;
-    throw new DrError('E_STILL_NEEDED', { message, hint: 'Resolve the problems above, and plan again.' });
+    const message = problems.join(' ');
+    throw refusal('E_STILL_NEEDED', { message, hint: 'Resolve the problems above, and plan again.' });
   },
   apply: async (plan, parts) => {
     const copies = await runProcedure(repairSteps(plan), { ...parts, plan });

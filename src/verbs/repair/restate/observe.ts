@@ -1,4 +1,4 @@
-import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { attempt, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
 import type {
   NodeSettings,
   OfflineMarker,
@@ -147,8 +147,8 @@ async function findTrimPoints(
 }
 
 function storeUnavailable(detail: string): DrError {
-  return new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `Cannot determine from the metadata store which copies should exist (${detail}). Nothing was changed.`,
+  return refusal('E_METASTORE_UNAVAILABLE', {
+    message: `Cannot determine from the metadata store which copies should exist (${detail}).`,
     hint: 'Run `vlog-dr rebuild-metastore` first.',
   });
 }

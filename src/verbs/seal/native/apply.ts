@@ -3,7 +3,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { largest } from '../../../core/compare.ts';
 import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import type { Position, ServerId } from '../../../core/ids.ts';
 import { findRolledBackTail } from '../../../core/rollback.ts';
@@ -200,12 +200,12 @@ export const sealKind: LogVerb<SealPlan, SealStep> = {
 function refuseUnlessApplicable(plan: SealPlan): void {
   const missing = missingFlags(plan);
   if (plan.decision === 'refuse' && hasConsent(missing, 'metastore-down'))
-    throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `${plan.problems.join(' ')} Nothing was changed.`,
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message: plan.problems.join(' '),
       hint: 'Bring the MetaStore back, or seal anyway with --metastore-down.',
     });
   if (plan.decision === 'refuse' && missing.length === 0 && plan.sealable)
-    throw new DrError('E_CONTRADICTION', { message: `${plan.problems.join(' ')} Nothing was changed.` });
+    throw refusal('E_CONTRADICTION', { message: plan.problems.join(' ') });
   refuseByDecision(plan, 'E_UNSEALABLE');
 }
 

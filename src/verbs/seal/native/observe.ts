@@ -1,7 +1,7 @@
 import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { toSegment } from '../../../core/descriptor.ts';
 import { canContinue } from '../../../core/ensemble.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { FIRST_GENERATION, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
@@ -78,8 +78,8 @@ function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, '
   };
   const rebuilt = reconstructLog(observation, logId, consent);
   if (rebuilt.chain === undefined)
-    throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The MetaStore is unreachable, and no other source shows which loglet of log ${logId} is the last. Nothing was changed.`,
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message: `The MetaStore is unreachable, and no other source shows which loglet of log ${logId} is the last.`,
     });
   const { segments } = rebuilt.chain;
   // Remove the losses that the rebuild accepted, because the operator has not consented to them.
@@ -117,8 +117,8 @@ async function findTarget(
     if (found?.descriptor.logId === logId)
       return { segment: toSegment(found.descriptor), place: 'not in the chain' };
   }
-  throw new DrError('E_USAGE', {
-    message: `Neither the register of log ${logId} nor any server has a loglet ${logletId}. Nothing was changed.`,
+  throw refusal('E_USAGE', {
+    message: `Neither the register of log ${logId} nor any server has a loglet ${logletId}.`,
     hint: '`vlog-dr assess` lists the loglets of a log.',
   });
 }

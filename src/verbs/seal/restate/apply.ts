@@ -1,5 +1,5 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../../core/errors.ts';
 import { toNodeId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
@@ -80,8 +80,8 @@ export const endLogKind: PlanKind<EndLogPlan> = {
   text: endLogText,
   refuseUnlessApplicable: (plan) => {
     if (plan.decision === 'refuse' && plan.store.state !== 'serves')
-      throw new DrError('E_METASTORE_UNAVAILABLE', {
-        message: `${plan.problems.join(' ')} Nothing was changed.`,
+      throw refusal('E_METASTORE_UNAVAILABLE', {
+        message: plan.problems.join(' '),
         hint: 'Run `vlog-dr rebuild-metastore`, then run this command again.',
       });
     refuseByDecision(plan, 'E_UNSEALABLE');

@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { isPortError, refusal } from '../../../core/errors.ts';
 import { endOfLog } from '../../../core/restate/endLog.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -22,13 +22,12 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
   const nodes = newestCopy(NODES, sets)?.set.nodes;
   const chains = newestCopy(CHAINS, sets)?.set.chains;
   if (nodes === undefined || chains === undefined)
-    throw new DrError('E_METASTORE_LOST', {
-      message: `Cannot read the chains of ${name} from the metadata store or from any node. Nothing was changed.`,
+    throw refusal('E_METASTORE_LOST', {
+      message: `Cannot read the chains of ${name} from the metadata store or from any node.`,
       hint: 'Run `vlog-dr rebuild-metastore`.',
     });
   const segments = chains.logs.get(logId);
-  if (segments === undefined)
-    throw new DrError('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}. Nothing was changed.` });
+  if (segments === undefined) throw refusal('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}.` });
   // Identify each node by the id that it reports, because operators may reach it at an address other than the one that
   // it advertises.
   const there = new Map(
@@ -42,8 +41,8 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
   const answering = new Set(there.keys());
   const last = segments.findLast((segment) => segment.kind === 'replicated');
   if (last?.kind !== 'replicated')
-    throw new DrError('E_UNKNOWN_LOG', {
-      message: `The chains have no loglet of log ${logId}. Nothing was changed.`,
+    throw refusal('E_UNKNOWN_LOG', {
+      message: `The chains have no loglet of log ${logId}.`,
     });
   const partitions = await cluster.partitions();
   const partition = partitions?.find((one) => one.partitionId === logId);

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
 import { shellText } from '../../../../core/commandLine.ts';
-import { DrError, PortError } from '../../../../core/errors.ts';
+import { PortError, refusal } from '../../../../core/errors.ts';
 import type { OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { readMarker } from '../../observe/marker.ts';
 import { CLUSTER_MARK, LOG_STORE, ownDirectory, PARTITION_STORE_PATTERNS } from '../dataLayout.ts';
@@ -131,8 +131,8 @@ export async function readRemoteMarker(run: RunScript, node: RemoteDirectory): P
   const output = await runIn(run, node, EXCERPTS);
   const nodeName = /^node (.*)$/m.exec(output)?.[1];
   if (nodeName === undefined)
-    throw new DrError('E_USAGE', {
-      message: `${node.dataDir} on ${node.name} is not the data directory of a Restate node. Nothing was changed.`,
+    throw refusal('E_USAGE', {
+      message: `${node.dataDir} on ${node.name} is not the data directory of a Restate node.`,
       hint: `Check the \`dataDir\` of ${node.name} in the configuration.`,
     });
   const copy = await mkdtemp(join(tmpdir(), 'vlog-dr-marker-'));

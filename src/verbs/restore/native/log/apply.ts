@@ -9,7 +9,7 @@ import {
 } from '../../../../core/chain.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { DrError, type Effect, NOTHING_CHANGED, refusal } from '../../../../core/errors.ts';
 import { sameGeneration } from '../../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import { assertRoom, type RegisterLimit } from '../../../../core/registerSize.ts';
@@ -98,7 +98,7 @@ export function applyRestore(input: RestoreInput): Promise<{ version: number; ex
 async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promise<void> {
   const { logletId, end } = segment;
   await assertStillLost(input, segment);
-  await change(input, 'No loss was recorded; nothing was changed.', (chain) => {
+  await change(input, 'No loss was recorded.', (chain) => {
     const last = lastSegment(chain);
     if (last.logletId !== logletId) {
       const ended = chain.segments.find((segment) => segment.logletId === logletId);
@@ -195,7 +195,7 @@ export function assertRestoreFits(plan: RestorePlan, chain: Chain, limit: Regist
   const ended = { ...plan, segments: plan.segments.filter(({ place }) => place === 'ended') };
   // The manifests do not exist yet. Any other random digest takes the same space.
   const digests = new Map(ended.segments.map(({ logletId }) => [logletId, sha256(logletId)]));
-  assertRoom(withArchives(ended, chain, digests) ?? chain, limit, 'Nothing was changed.');
+  assertRoom(withArchives(ended, chain, digests) ?? chain, limit, NOTHING_CHANGED);
 }
 
 /** Returns the segment as an archive, or `undefined` if it needs no change. */
@@ -229,7 +229,7 @@ function archived(
 /** Changes the chain. `next` returns `undefined` if the change is already in place. */
 function change(
   { cluster, plan }: RestoreInput,
-  effect: string,
+  effect: Effect,
   next: (chain: Chain) => Chain | undefined,
 ): Promise<Chain> {
   return changeChain(cluster, plan.logId, {
@@ -301,8 +301,7 @@ export const restoreKind: PlanKind<RestorePlan> = {
     refuseByDecision(plan, plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING'),
   apply: async (plan, { cluster, journal }) => {
     const { archive } = cluster;
-    if (archive === undefined)
-      throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
+    if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
     const done = await applyRestore({ cluster, archive, plan, journal });
     const restored = plan.segments.flatMap(({ held }) => held);
     const lost = plan.segments.flatMap(({ left }) => left);

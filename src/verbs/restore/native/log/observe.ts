@@ -1,7 +1,7 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../../core/archive.ts';
 import type { Chain, Segment } from '../../../../core/chain.ts';
 import { largest } from '../../../../core/compare.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { refusal } from '../../../../core/errors.ts';
 import {
   deriveState,
   findLoglet,
@@ -53,12 +53,11 @@ export async function observeAndPlan(
   const state = deriveState(await observeCluster(cluster));
   const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
   const log = state.logs.find((one) => one.logId === logId);
-  if (log === undefined)
-    throw new DrError('E_UNKNOWN_LOG', { message: `There is no log ${logId}. Nothing was changed.` });
+  if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
   const repositoryId = await repositoryIdentity(archive.repository);
   if (repositoryId === undefined)
-    throw new DrError('E_CONFIG', {
-      message: `${archive.repository.url} was never used as a repository, and is empty. Nothing was changed.`,
+    throw refusal('E_CONFIG', {
+      message: `${archive.repository.url} was never used as a repository, and is empty.`,
       hint: 'Check the address of the repository.',
     });
   const plan = planRestore({

@@ -4,7 +4,7 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { smallest } from '../../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../../core/descriptor.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../../core/ids.ts';
 import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../../core/restorePoint.ts';
 import { listOf, momentText } from '../../../../core/text.ts';
@@ -19,6 +19,7 @@ import { reconfigure } from '../../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../../log/loglets/kinds.ts';
 import { type Copy, stopIfFenced } from '../../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
+import { encodeLogStep } from '../../../../plans/logSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, runSteps, type Step } from '../../../../plans/steps.ts';
@@ -61,7 +62,7 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
   const open = logs.filter(({ state }) => state !== 'there');
   const steps = open.map(
     ({ logId, from, end, bytes, state }): Step<PointApply & Pick<Refill, 'archive' | 'progress'>> => ({
-      name: `log ${logId}: restore`,
+      name: encodeLogStep({ logId, action: 'restore' }),
       describe:
         state === 'to restore'
           ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then accept appends starting at ${end}.`
@@ -247,8 +248,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (plan, { cluster, journal }) => {
     const repository = cluster.archive?.repository;
-    if (repository === undefined)
-      throw new DrError('E_CONFIG', { message: 'No repository is configured. Nothing was changed.' });
+    if (repository === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
     const point = requireNative(await new RestorePoints(repository).find(plan.point.id));
     await applyRestorePoint({ cluster, repository, point, plan, journal });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));

@@ -1,4 +1,4 @@
-import { DrError } from '../../../../core/errors.ts';
+import { DrError, NoChange } from '../../../../core/errors.ts';
 import { judgeSigns } from '../../../../core/restate/clusterSigns.ts';
 import { type Candidate, findIncompatibilities } from '../../../../core/restate/compatibility.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
@@ -41,7 +41,8 @@ export async function assertStillEmpty({ deps, old, plan }: Checking): Promise<v
     obstacles.push('`partitionSnapshots` has changed since the plan was made.');
   if (obstacles.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `${obstacles.join(' ')} The nodes were not changed.`,
+      message: obstacles.join(' '),
+      effect: new NoChange('The nodes were not changed.'),
       hint: 'Plan again.',
     });
 }

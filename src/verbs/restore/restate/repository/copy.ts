@@ -1,5 +1,5 @@
 import { type Options, usageError } from '../../../../cli/options.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { DrError, refusal } from '../../../../core/errors.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { RestateContext } from '../../../../engines/restate/observe/observe.ts';
 import {
@@ -44,9 +44,9 @@ export function resolveMapping(old: FoundSet, request: CopyRequest): CopyMapping
   if (endpoints === undefined) {
     if (request.deployments.length + request.kafkaClusters.length === 0)
       return { deployments: [], kafkaClusters: [] };
-    throw new DrError('E_NOT_RESTORABLE', {
+    throw refusal('E_NOT_RESTORABLE', {
       message:
-        'The backup stores its deployments in Restate’s compact encoding, which vlog-dr cannot rewrite. Nothing was changed.',
+        'The backup stores its deployments in Restate’s compact encoding, which vlog-dr cannot rewrite.',
       hint: 'Restore the copy without --map-deployment and --map-kafka, and register its deployments afterwards.',
     });
   }

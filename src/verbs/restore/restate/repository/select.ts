@@ -1,6 +1,6 @@
 import { usageError } from '../../../../cli/options.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { type DrError, refusal } from '../../../../core/errors.ts';
 import { logId } from '../../../../core/ids.ts';
 import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
@@ -115,8 +115,8 @@ export async function selectPoint(
   const deps = searchDeps(connection, options);
   const fingerprint = BigInt(point.cluster.fingerprint);
   if (point.base === undefined)
-    throw new DrError('E_NOT_RESTORABLE', {
-      message: `The repository does not hold the data of restore point ${point.id}. Nothing was changed.`,
+    throw refusal('E_NOT_RESTORABLE', {
+      message: `The repository does not hold the data of restore point ${point.id}.`,
       hint: `Restore it onto copies of the nodes’ volumes: \`vlog-dr restore --to ${point.id} --from volumes\`.`,
     });
   try {
@@ -177,8 +177,8 @@ export async function selectTime(
       ...omitUndefined({ nearestProven: proven?.at ?? point?.at }),
     });
   if (point !== undefined) return await selectPoint(connection, point, options);
-  throw new DrError('E_NOT_RESTORABLE', {
-    message: `No cut up to ${formatTime(cut.at)} can be proven consistent. Nothing was changed.`,
+  throw refusal('E_NOT_RESTORABLE', {
+    message: `No cut up to ${formatTime(cut.at)} can be proven consistent.`,
     hint: 'Plan again without `--nearest-proven`.',
   });
 }
@@ -226,8 +226,8 @@ function notRestorable(title: string, damage: readonly Damage[], latest: number 
     latest === undefined
       ? 'No earlier moment can be restored either.'
       : `The latest moment that can still be restored is ${formatTime(latest)}.`;
-  return new DrError('E_NOT_RESTORABLE', {
-    message: `${title} cannot be restored. ${reasons.join(' ')} ${alternative} Nothing was changed.`,
+  return refusal('E_NOT_RESTORABLE', {
+    message: `${title} cannot be restored. ${reasons.join(' ')} ${alternative}`,
     hint:
       latest === undefined
         ? '`vlog-dr backups list` and `vlog-dr restore-point list` show what the repository holds.'
@@ -245,8 +245,8 @@ async function toSelected(
   const registers = await readRegistersAt(source, records);
   const { set: old, damaged } = decodeSet('backup', `base ${base.id}`, registers);
   if (old.nodes === undefined || old.chains === undefined || old.table === undefined)
-    throw new DrError('E_BAD_SNAPSHOT', {
-      message: `The registers of base ${base.id} cannot be used. ${damaged.join(' ')} Nothing was changed.`,
+    throw refusal('E_BAD_SNAPSHOT', {
+      message: `The registers of base ${base.id} cannot be used. ${damaged.join(' ')}`,
     });
   const uncheckedSnapshots = listUncheckedSnapshots(base);
   const selection: Selection = {

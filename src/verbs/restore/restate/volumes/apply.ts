@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { attempt, DrError, isPortError, reasonOf } from '../../../../core/errors.ts';
+import { attempt, DrError, isPortError, reasonOf, refusal } from '../../../../core/errors.ts';
 import { logsText } from '../../../../core/logNames.ts';
 import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
@@ -188,8 +188,8 @@ async function assertNoOtherCluster({ deps, plan }: RestoreInput): Promise<void>
     ({ address, state }) => state !== 'serves' && identAt(nodes, address)?.node !== undefined,
   );
   if (serving.length === 0) return;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `${serving.map(({ name }) => name).join(', ')} started serving calls after the plan was made. Nothing was changed.`,
+  throw refusal('E_PLAN_OUT_OF_DATE', {
+    message: `${serving.map(({ name }) => name).join(', ')} started serving calls after the plan was made.`,
     hint: `Plan again. The nodes must not be provisioned in the meantime. ${PROVISIONING_ADVICE}`,
   });
 }

@@ -1,5 +1,5 @@
 import { usageError } from '../../../../cli/options.ts';
-import { DrError, isPortError } from '../../../../core/errors.ts';
+import { DrError, isPortError, refusal } from '../../../../core/errors.ts';
 import { standstill } from '../../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
@@ -30,13 +30,13 @@ export async function observeForRestore(
     point.cluster.name !== name ||
     BigInt(point.cluster.fingerprint) !== (fingerprint ?? BigInt(point.cluster.fingerprint))
   )
-    throw new DrError('E_WRONG_CLUSTER', {
-      message: `Restore point ${point.id} belongs to cluster ${point.cluster.name} (${point.cluster.fingerprint}), but the configuration describes ${name} (${fingerprint ?? 'fingerprint unknown'}). Nothing was changed.`,
+    throw refusal('E_WRONG_CLUSTER', {
+      message: `Restore point ${point.id} belongs to cluster ${point.cluster.name} (${point.cluster.fingerprint}), but the configuration describes ${name} (${fingerprint ?? 'fingerprint unknown'}).`,
     });
   const { set, damaged } = decodeSet('backup', `restore point ${point.name ?? point.id}`, registersOf(point));
   if (set.nodes === undefined || set.chains === undefined || damaged.length > 0)
-    throw new DrError('E_BAD_SNAPSHOT', {
-      message: `Restore point ${point.id} cannot be used. ${damaged.join(' ')} Nothing was changed.`,
+    throw refusal('E_BAD_SNAPSHOT', {
+      message: `Restore point ${point.id} cannot be used. ${damaged.join(' ')}`,
     });
   const known = set.nodes.nodes.flatMap(({ id, name }) => [name, toServerId(id)]);
   const [unknown] = lost.filter((name) => !known.includes(name));
@@ -79,8 +79,8 @@ async function snapshotsLeft(
   repository: Repository | undefined,
 ): Promise<ReadonlyMap<number, PartitionSnapshot>> {
   if (repository === undefined && known.length > 0)
-    throw new DrError('E_CONFIG', {
-      message: `Restate kept partition snapshots when restore point ${id} was created, but the configuration does not give their location. The partitions would start from the newest snapshots, which are later than the restore point. Nothing was changed.`,
+    throw refusal('E_CONFIG', {
+      message: `Restate kept partition snapshots when restore point ${id} was created, but the configuration does not give their location. The partitions would start from the newest snapshots, which are later than the restore point.`,
       hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, with the same location as `worker.snapshots.destination` in Restate’s configuration.',
     });
   if (repository === undefined) return new Map();
