@@ -5,19 +5,13 @@ import type { MetaStoreHealth } from '../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../repository/repository.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
-import { Alarms, LogFollower } from '../native/follow/logFollower.ts';
+import { LogFollower } from '../native/follow/logFollower.ts';
 import type { RecordsStatus } from '../restate/follow/recordFollower.ts';
+import { Alarms } from './alarms.ts';
 import type { CheckStatus } from './checks/repositoryChecker.ts';
 import type { TestRestoreStatus } from './checks/testRestorer.ts';
-import {
-  type Alarm,
-  backOff,
-  type FollowDeps,
-  type LogStatus,
-  mayHeal,
-  newLogStatus,
-  rest,
-} from './status.ts';
+import { retryPauseMs, runTask } from './loop.ts';
+import { type Alarm, type FollowDeps, type LogStatus, mayHeal, newLogStatus } from './status.ts';
 
 /** The current state of a follower, for the metrics and the final `ended` event. */
 export interface FollowStatus {
@@ -108,24 +102,28 @@ export class Follower implements BackupFollower {
   async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
     const { problems } = this.#guarantees;
     if (problems.length > 0) this.alarms.raise('repositoryUnsafe', null, problems.join(' '));
-    await Promise.all([this.#checkAgainAndAgain(signal, checked), this.#assessAgainAndAgain(signal)]);
+    await Promise.all([this.#keepChecking(signal, checked), this.#keepAssessing(signal)]);
   }
 
-  async #checkAgainAndAgain(signal: AbortSignal, checked: () => Promise<void>): Promise<void> {
+  #keepChecking(signal: AbortSignal, checked: () => Promise<void>): Promise<void> {
     const { cluster, options } = this.#deps;
-    const { clock } = cluster;
+    const { clock, random } = cluster;
     let allDueAt = 0;
-    for (let failures = 0; !signal.aborted; ) {
-      // After a failure, check every register, whether or not it has changed.
-      const which = failures > 0 || clock.now() >= allDueAt ? 'all' : 'moved';
-      failures = (await this.#check(which, signal)) ? 0 : failures + 1;
-      if (which === 'all') {
-        await checked();
-        allDueAt = clock.now() + options.checkMs;
-      }
-      if (failures === 0) await rest(clock, Math.min(this.#pollMs, options.checkMs), signal);
-      else await backOff(cluster, { failures, mostMs: options.checkMs }, signal);
-    }
+    let failures = 0;
+    return runTask(clock, signal, {
+      round: async () => {
+        // After a failure, check every register, whether or not it has changed.
+        const which = failures > 0 || clock.now() >= allDueAt ? 'all' : 'moved';
+        failures = (await this.#check(which, signal)) ? 0 : failures + 1;
+        if (which === 'all') {
+          await checked();
+          allDueAt = clock.now() + options.checkMs;
+        }
+        return failures === 0
+          ? Math.min(this.#pollMs, options.checkMs)
+          : retryPauseMs(random, failures, options.checkMs);
+      },
+    });
   }
 
   /** Returns whether every check succeeded. */
@@ -204,12 +202,13 @@ export class Follower implements BackupFollower {
     this.#followers.set(logId, new LogFollower(this.#deps, { ...parts, status: newLogStatus(logId) }));
   }
 
-  async #assessAgainAndAgain(signal: AbortSignal): Promise<void> {
+  async #keepAssessing(signal: AbortSignal): Promise<void> {
     const { cluster, options } = this.#deps;
-    while (!signal.aborted && options.assessMs > 0) {
-      await assessLogs(this.#deps, this.#guarantees, (logId) => this.#followers.get(logId)?.status);
-      await rest(cluster.clock, options.assessMs, signal);
-    }
+    if (options.assessMs === 0) return;
+    const statusOf = (logId: LogId) => this.#followers.get(logId)?.status;
+    await runTask(cluster.clock, signal, {
+      round: () => assessLogs(this.#deps, this.#guarantees, statusOf).then(() => options.assessMs),
+    });
   }
 }
 

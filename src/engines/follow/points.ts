@@ -2,9 +2,11 @@ import { causeOf, ignorePortError, isFailure } from '../../core/errors.ts';
 import type { PointRef, RestorePoints } from '../../repository/restorePoints.ts';
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
-import type { Alarms } from '../native/follow/logFollower.ts';
+import { rest } from '../../system/retry.ts';
 import type { Limits } from '../retention.ts';
-import { type FollowEvent, rest } from './status.ts';
+import type { Alarms } from './alarms.ts';
+import { runTask } from './loop.ts';
+import type { FollowEvent } from './status.ts';
 
 interface KeeperOptions {
   readonly everyMs: number;
@@ -54,18 +56,25 @@ export class PointKeeper {
 
   /** When told to stop, resolves after the point that is being created. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, cluster } = this.#deps;
+    const { clock, cluster, alarms } = this.#deps;
     const { everyMs, limits } = this.#options;
     // The options are stored at once, because the first point may be hours away. A failure is reported by the first prune.
     if (cluster !== undefined) await ignorePortError(() => limits(cluster));
-    let due = await this.#firstDue();
+    const due = await this.#firstDue();
     signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
-    while (!signal.aborted) {
-      await rest(clock, Math.max(0, due - clock.now()), this.#wake.signal);
+    const pause = async (ms: number): Promise<void> => {
+      await rest(clock, ms, this.#wake.signal);
       this.#wake = new AbortController();
-      if (signal.aborted) return;
-      due = clock.now() + ((await this.#makeOne(signal)) ? everyMs : Math.min(everyMs, RETRY_MS));
-    }
+    };
+    if (!signal.aborted) await pause(Math.max(0, due - clock.now()));
+    await runTask(clock, signal, {
+      round: () => this.#makeOne().then(() => everyMs),
+      failed: (error) => {
+        alarms.raise('restorePointFailing', null, `No restore point was created: ${error.message} Retrying.`);
+        return Math.min(everyMs, RETRY_MS);
+      },
+      pause,
+    });
   }
 
   /**
@@ -79,20 +88,11 @@ export class PointKeeper {
     return newest === undefined || newest.at > clock.now() ? 0 : newest.at + this.#options.everyMs;
   }
 
-  async #makeOne(signal: AbortSignal): Promise<boolean> {
-    try {
-      const { id, at, pauseMs, tries } = await this.#deps.make();
-      this.#newest = { id, at };
-      this.#deps.alarms.clear(null, 'restorePointFailing');
-      this.#deps.emit({ event: 'restorePoint', id, at, pauseMs, tries, deleted: await this.#prune(id) });
-      return true;
-    } catch (error) {
-      if (signal.aborted) return false;
-      if (!isFailure(error)) throw error;
-      const message = `No restore point was created: ${error.message} Retrying.`;
-      this.#deps.alarms.raise('restorePointFailing', null, message);
-      return false;
-    }
+  async #makeOne(): Promise<void> {
+    const { id, at, pauseMs, tries } = await this.#deps.make();
+    this.#newest = { id, at };
+    this.#deps.alarms.clear(null, 'restorePointFailing');
+    this.#deps.emit({ event: 'restorePoint', id, at, pauseMs, tries, deleted: await this.#prune(id) });
   }
 
   /**

@@ -5,7 +5,6 @@ import type { LogId } from '../../core/ids.ts';
 import { testRestoreSchema } from '../../repository/checks/documents.ts';
 import type { SnapshotDocument } from '../../repository/native/snapshots/format.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
-import type { Clock, Random } from '../../system/ports.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { archiveReportSchema, logRangeSchema } from '../restate/archive/summary.ts';
 import { registersBackupSchema } from '../restate/backup/registerSets.ts';
@@ -45,27 +44,6 @@ export function mayHeal(error: unknown): error is Error {
     error instanceof DrError &&
     ['E_BAD_SNAPSHOT', 'E_REPOSITORY_UNSAFE', 'E_UNKNOWN_VERSION'].includes(error.code)
   );
-}
-
-const FIRST_PAUSE_MS = 200;
-
-/** Sleeps with exponential backoff up to `mostMs`. Jitter keeps followers from retrying in lockstep. */
-export async function backOff(
-  { clock, random }: { readonly clock: Clock; readonly random: Random },
-  { failures, mostMs }: { readonly failures: number; readonly mostMs: number },
-  signal: AbortSignal,
-): Promise<void> {
-  const whole = Math.min(mostMs, FIRST_PAUSE_MS * 2 ** Math.min(failures - 1, 10));
-  await rest(clock, whole / 2 + random.below(whole / 2), signal);
-}
-
-/** Sleeps, or returns at once when it is told to stop. */
-export async function rest(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
-  try {
-    await clock.sleep(ms, signal);
-  } catch (error) {
-    if (!signal.aborted) throw error;
-  }
 }
 
 /** The events that `backup --follow` prints, one document per line. */

@@ -7,15 +7,16 @@ import { isPortError, messageOf } from '../../core/errors.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { backupDeps, setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
+import type { Alarms } from '../../engines/follow/alarms.ts';
 import { CountedRepository } from '../../engines/follow/checks/countedRepository.ts';
 import type { Inspector } from '../../engines/follow/checks/inspection.ts';
 import { type BackupFollower, Follower, type FollowStatus } from '../../engines/follow/follow.ts';
 import { followLocks } from '../../engines/follow/locks.ts';
+import { retryPauseMs } from '../../engines/follow/loop.ts';
 import { listMetrics } from '../../engines/follow/metrics.ts';
 import { PointKeeper } from '../../engines/follow/points.ts';
-import { backOff, FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from '../../engines/follow/status.ts';
+import { FOLLOW_DEFAULTS, type FollowDeps, type FollowEvent } from '../../engines/follow/status.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import type { Alarms } from '../../engines/native/follow/logFollower.ts';
 import { NativeInspector } from '../../engines/native/follow/nativeInspector.ts';
 import { ownRepository, readRequirements } from '../../engines/native/ownRepository.ts';
 import { BackupsWithConfig } from '../../engines/restate/backup/savedConfig.ts';
@@ -28,6 +29,7 @@ import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
 import { FollowerRetention } from '../../engines/retention.ts';
 import type { Repository, RepositoryGuarantees } from '../../repository/repository.ts';
 import { silentReporter } from '../../system/ports.ts';
+import { rest } from '../../system/retry.ts';
 import { assess } from '../assess/index.ts';
 import { createPoint } from '../restore-point/index.ts';
 import { formatEvent } from './eventText.ts';
@@ -336,7 +338,7 @@ async function whenReady<T>(
     } catch (error) {
       if (!isPortError(error) || !error.isTransient) throw error;
       context.reporter.warn(`The backup has not started yet: ${error.message} Retrying.`);
-      await backOff(context, { failures, mostMs: PATIENCE_MS }, signal);
+      await rest(context.clock, retryPauseMs(context.random, failures, PATIENCE_MS), signal);
     }
   }
   return undefined;

@@ -6,8 +6,9 @@ import {
   type ObjectProblem,
 } from '../../../repository/checks/knownDamage.ts';
 import type { Clock, Random, Reporter } from '../../../system/ports.ts';
-import type { Alarms } from '../../native/follow/logFollower.ts';
-import { rest } from '../status.ts';
+import { backOffMs } from '../../../system/retry.ts';
+import type { Alarms } from '../alarms.ts';
+import { runTask } from '../loop.ts';
 import { ContentReader } from './contentReader.ts';
 import type { CountedRepository } from './countedRepository.ts';
 import type { Inspection, Inspector } from './inspection.ts';
@@ -60,7 +61,7 @@ export class RepositoryChecker {
   #unusable: ReadonlySet<string> = new Set();
   #problemsTotal = 0;
   /** A repair that did not help is repeated less and less often, because it may copy a whole base. */
-  #repair = { waitMs: 0, leftMs: 0 };
+  #repair = { repeats: 0, leftMs: 0 };
 
   constructor(deps: CheckerDeps, schedule: CheckSchedule) {
     this.#deps = deps;
@@ -82,24 +83,22 @@ export class RepositoryChecker {
     };
   }
 
-  async run(inspector: Inspector, signal: AbortSignal): Promise<void> {
+  run(inspector: Inspector, signal: AbortSignal): Promise<void> {
     const { clock, alarms } = this.#deps;
-    for (let failures = 0; !signal.aborted; ) {
-      let isSettled = false;
-      try {
-        isSettled = await this.check(inspector, signal);
-        failures = 0;
+    const soon = (): number => Math.min(SOON_MS, this.#everyMs);
+    return runTask(clock, signal, {
+      round: async () => {
+        const isSettled = await this.check(inspector, signal);
         alarms.clear(null, 'verifyFailing');
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!isFailure(error)) throw error;
-        failures += 1;
+        return isSettled ? this.#everyMs : soon();
+      },
+      failed: (error, failures) => {
+        if (failures < FAILURES_TO_ALARM) return soon();
         const message = `The backups cannot be checked, so it is unknown whether they can be restored: ${causeOf(error)} Retrying.`;
-        if (failures >= FAILURES_TO_ALARM) alarms.raise('verifyFailing', null, message);
-      }
-      const isUrgent = !isSettled && failures < FAILURES_TO_ALARM;
-      await rest(clock, isUrgent ? Math.min(SOON_MS, this.#everyMs) : this.#everyMs, signal);
-    }
+        alarms.raise('verifyFailing', null, message);
+        return this.#everyMs;
+      },
+    });
   }
 
   /** Runs one check. Returns false if the next one should follow soon. */
@@ -171,8 +170,9 @@ export class RepositoryChecker {
     if (this.#unusable.size === 0) return false;
     this.#repair.leftMs -= this.#everyMs;
     if (!hasNewProblem && this.#repair.leftMs >= 0) return false;
-    const waitMs = hasNewProblem ? this.#everyMs : Math.min(2 * this.#repair.waitMs, HOUR_MS);
-    this.#repair = { waitMs, leftMs: waitMs };
+    const repeats = hasNewProblem ? 0 : this.#repair.repeats + 1;
+    const mostMs = hasNewProblem ? this.#everyMs : HOUR_MS;
+    this.#repair = { repeats, leftMs: backOffMs({ firstMs: this.#everyMs, mostMs }, repeats) };
     try {
       await found.repair(signal);
     } catch (error) {

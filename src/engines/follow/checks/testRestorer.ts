@@ -2,9 +2,11 @@ import { causeOf, isPortError } from '../../../core/errors.ts';
 import { durationText } from '../../../core/text.ts';
 import type { CheckResults, TestRestore } from '../../../repository/checks/documents.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
+import { rest } from '../../../system/retry.ts';
 import type { Exited } from '../../../system/subprocess.ts';
-import type { Alarms } from '../../native/follow/logFollower.ts';
-import { type FollowEvent, rest } from '../status.ts';
+import type { Alarms } from '../alarms.ts';
+import { runTask } from '../loop.ts';
+import type { FollowEvent } from '../status.ts';
 
 interface RestorerDeps {
   /** Returns `undefined` while the follower does not know yet which cluster it follows. */
@@ -44,7 +46,6 @@ export class TestRestorer {
   #last: TestRestore | undefined;
   /** The result that was last read from the repository, as text. */
   #stored: string | undefined;
-  #hasWarned = false;
 
   constructor(deps: RestorerDeps, schedule: TestSchedule) {
     this.#deps = deps;
@@ -57,21 +58,18 @@ export class TestRestorer {
     return { everyMs: this.#schedule.everyMs, since: last?.startedAt ?? this.#startedAt, last };
   }
 
-  async run(signal: AbortSignal): Promise<void> {
+  run(signal: AbortSignal): Promise<void> {
     const { clock, reporter } = this.#deps;
-    while (!signal.aborted) {
-      let pauseMs = Math.min(RESULT_POLL_MS, this.#schedule.everyMs);
-      try {
-        pauseMs = Math.min(pauseMs, await this.#testIfDue(signal));
-        this.#hasWarned = false;
-      } catch (error) {
+    const pollMs = Math.min(RESULT_POLL_MS, this.#schedule.everyMs);
+    return runTask(clock, signal, {
+      round: async () => Math.min(pollMs, await this.#testIfDue(signal)),
+      failed: (error, failures) => {
         if (!isPortError(error)) throw error;
-        if (!this.#hasWarned)
+        if (failures === 1)
           reporter.warn(`Cannot read or store the test restore's result: ${causeOf(error)}`);
-        this.#hasWarned = true;
-      }
-      await rest(clock, pauseMs, signal);
-    }
+        return pollMs;
+      },
+    });
   }
 
   /** Returns the time until the next test. */

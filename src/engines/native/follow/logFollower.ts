@@ -1,19 +1,12 @@
 import { type Chain, chainDigest, identityOf, registerState, versionsBehind } from '../../../core/chain.ts';
 import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import { describeGeneration } from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import type { Ensured } from '../../../repository/native/snapshots/write.ts';
-import {
-  type Alarm,
-  type AlarmKind,
-  type FollowDeps,
-  type FollowEvent,
-  type LogStatus,
-  mayHeal,
-} from '../../follow/status.ts';
+import type { Alarms } from '../../follow/alarms.ts';
+import { type FollowDeps, type LogStatus, mayHeal } from '../../follow/status.ts';
 import { originOf } from '../../origin.ts';
 import { cachedChain, THIS_MACHINE } from '../observe.ts';
 import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
@@ -279,44 +272,4 @@ function overwritten(held: SnapshotDocument, now: SnapshotDocument): string {
   const chains =
     now.chainDigest === held.chainDigest ? 'It holds the same chain.' : 'It holds a different chain.';
   return `The snapshot of ${describeRef(held)} was overwritten by ${now.writtenBy}. ${chains} ${ADVICE}`;
-}
-
-/** The active alarms. Each is reported when it is raised and when it clears, but not when only its message changes. */
-export class Alarms {
-  readonly #standing = new Map<string, Alarm>();
-  readonly #notify: (event: FollowEvent) => void;
-
-  constructor(emit: (event: FollowEvent) => void) {
-    this.#notify = emit;
-  }
-
-  raise(kind: AlarmKind, logId: LogId | null, message: string): void {
-    const key = keyOf(kind, logId);
-    if (this.#standing.has(key)) return;
-    const alarm = { kind, logId, message };
-    this.#standing.set(key, alarm);
-    this.#notify({ event: 'alarm', ...alarm });
-  }
-
-  clear(logId: LogId | null, ...kinds: readonly AlarmKind[]): void {
-    for (const kind of kinds) {
-      const alarm = this.#standing.get(keyOf(kind, logId));
-      if (alarm === undefined) continue;
-      this.#standing.delete(keyOf(kind, logId));
-      this.#notify({ event: 'cleared', ...alarm });
-    }
-  }
-
-  /** Reports an irreversible event, which does not become an active alarm. */
-  once(kind: AlarmKind, logId: LogId | null, message: string): void {
-    this.#notify({ event: 'alarm', kind, logId, message });
-  }
-
-  all(): Alarm[] {
-    return [...this.#standing.values()];
-  }
-}
-
-function keyOf(kind: AlarmKind, logId: LogId | null): string {
-  return `${kind} ${logId ?? ''}`;
 }

@@ -7,9 +7,10 @@ import { applyBranchesPrune, planBranchesPrune } from '../../../repository/resta
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Clock, Random, Reporter } from '../../../system/ports.ts';
-import { pollUntil } from '../../../system/retry.ts';
-import { type FollowEvent, rest } from '../../follow/status.ts';
-import type { Alarms } from '../../native/follow/logFollower.ts';
+import { backOffMs, pollUntil } from '../../../system/retry.ts';
+import type { Alarms } from '../../follow/alarms.ts';
+import { runTask } from '../../follow/loop.ts';
+import type { FollowEvent } from '../../follow/status.ts';
 import { takeContinuedBase } from '../archive/continuedBase.ts';
 import type { BaseDeps } from '../backup/base.ts';
 import type { RecordFollower } from './recordFollower.ts';
@@ -37,7 +38,7 @@ export interface BaseSchedule {
 }
 
 const CHECK_MS = 250;
-const RETRY_MS = { first: 5_000, most: 300_000 } as const;
+const BACK_OFF = { firstMs: 5_000, mostMs: 300_000 } as const;
 /** How long the archive may take to reach the end of a new base. */
 const REACH = { forMs: 120_000, everyMs: 100 } as const;
 
@@ -73,23 +74,16 @@ export class BaseKeeper {
     if ((this.#newest?.at ?? 0) <= at) this.#mustReplace = true;
   }
 
-  async run(signal: AbortSignal): Promise<void> {
+  run(signal: AbortSignal): Promise<void> {
     const { clock, alarms } = this.#deps;
-    let retryMs: number = RETRY_MS.first;
-    while (!signal.aborted) {
-      try {
-        await this.#takeIfDue(signal);
-        retryMs = RETRY_MS.first;
-        await rest(clock, CHECK_MS, signal);
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!isFailure(error)) throw error;
-        const hint = error instanceof DrError && error.hint !== undefined ? ` ${error.hint}` : '';
+    return runTask(clock, signal, {
+      round: () => this.#takeIfDue(signal).then(() => CHECK_MS),
+      failed: (error, failures) => {
+        const hint = error instanceof DrError ? ` ${error.hint}` : '';
         alarms.raise('baseFailing', null, `Cannot take a base: ${causeOf(error)}${hint}`);
-        await rest(clock, retryMs, signal);
-        retryMs = Math.min(2 * retryMs, RETRY_MS.most);
-      }
-    }
+        return backOffMs(BACK_OFF, failures - 1);
+      },
+    });
   }
 
   async #takeIfDue(signal: AbortSignal): Promise<void> {

@@ -3,8 +3,9 @@ import type { History } from '../../../core/restate/history.ts';
 import { durationText } from '../../../core/text.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
-import { type FollowEvent, rest } from '../../follow/status.ts';
-import type { Alarms } from '../../native/follow/logFollower.ts';
+import type { Alarms } from '../../follow/alarms.ts';
+import { runTask } from '../../follow/loop.ts';
+import type { FollowEvent } from '../../follow/status.ts';
 import { Archiver, type ArchiverDeps, type Round } from '../archive/archiver.ts';
 import { describeGaps, describeRollback, MAX_LAG_MS, toLogRange } from '../archive/summary.ts';
 import { RoundPacer } from './roundPacer.ts';
@@ -84,13 +85,14 @@ export class RecordFollower {
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const pacer = new RoundPacer();
-    while (!signal.aborted) {
-      const began = clock.now();
-      const round = await this.#runRound();
-      const pauseMs =
-        round === undefined ? RETRY_MS : round.hasMore ? 0 : pacer.pauseAfter(clock.now() - began);
-      if (pauseMs > 0) await rest(clock, pauseMs, signal);
-    }
+    await runTask(clock, signal, {
+      round: async () => {
+        const began = clock.now();
+        const round = await this.#runRound();
+        if (round === undefined) return RETRY_MS;
+        return round.hasMore ? 0 : pacer.pauseAfter(clock.now() - began);
+      },
+    });
     // A last round archives what was committed before the stop.
     this.requestHeartbeat();
     if (this.#failingSince === undefined) await this.#runRound();

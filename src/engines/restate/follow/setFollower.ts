@@ -2,9 +2,10 @@ import { DrError, ignorePortError, isFailure } from '../../../core/errors.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import type { Clock } from '../../../system/ports.ts';
+import { Alarms } from '../../follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../../follow/follow.ts';
-import { type AlarmKind, type FollowEvent, rest } from '../../follow/status.ts';
-import { Alarms } from '../../native/follow/logFollower.ts';
+import { runTask } from '../../follow/loop.ts';
+import type { AlarmKind, FollowEvent } from '../../follow/status.ts';
 import { type SetBackupDeps, saveSet, type TakenSet, takeSet } from '../backup/registerSets.ts';
 
 interface FollowSetsDeps extends SetBackupDeps {
@@ -93,11 +94,13 @@ export class SetFollower implements BackupFollower {
 
   async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
     if (this.#problems.length > 0) this.alarms.raise('repositoryUnsafe', null, this.#problems.join(' '));
-    while (!signal.aborted) {
-      await this.#check();
-      await checked();
-      await rest(this.#deps.clock, this.#deps.checkMs, signal);
-    }
+    await runTask(this.#deps.clock, signal, {
+      round: async () => {
+        await this.#check();
+        await checked();
+        return this.#deps.checkMs;
+      },
+    });
   }
 
   async #check(): Promise<void> {

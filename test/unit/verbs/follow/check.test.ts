@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { type Chain, identityOf } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
+import { Alarms } from '../../../../src/engines/follow/alarms.ts';
 import { Follower } from '../../../../src/engines/follow/follow.ts';
 import { listMetrics } from '../../../../src/engines/follow/metrics.ts';
 import { PointKeeper } from '../../../../src/engines/follow/points.ts';
@@ -10,7 +11,7 @@ import {
   type FollowDeps,
   newLogStatus,
 } from '../../../../src/engines/follow/status.ts';
-import { Alarms, LogFollower } from '../../../../src/engines/native/follow/logFollower.ts';
+import { LogFollower } from '../../../../src/engines/native/follow/logFollower.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { MemoryChainCache } from '../../../support/chainCache.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { Alarms } from '../../../../src/engines/follow/alarms.ts';
 import { TestRestorer } from '../../../../src/engines/follow/checks/testRestorer.ts';
-import { Alarms } from '../../../../src/engines/native/follow/logFollower.ts';
 import { openTestRestores, type TestRestore } from '../../../../src/repository/checks/documents.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { runSubprocess } from '../../../../src/system/subprocess.ts';
