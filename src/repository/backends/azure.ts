@@ -16,12 +16,14 @@ import {
   BucketRepository,
   type ByteRange,
   type Page,
+  type Part,
+  type StagedPart,
   type Upload,
 } from './bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from './credentials.ts';
 import { type Attempt, readChunks, streamUpload } from './progress.ts';
 
-/** `BucketRepository` does the retrying, because it must know whether an earlier attempt may have succeeded. */
+/** `Requester` does the retrying, because it must know whether an earlier attempt may have succeeded. */
 const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
 
 /** Opens `az://container/prefix` without contacting the server. The account and credentials come from the environment. */
@@ -117,7 +119,7 @@ class AzureClient implements BucketClient {
     return this.#upload(name, bytes, attempt, {});
   }
 
-  async stagePart(upload: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
+  async stagePart(upload: Upload, { index, bytes }: Part, attempt: Attempt): Promise<undefined> {
     await this.#container
       .getBlockBlobClient(upload.name)
       .stageBlock(blockId(upload, index), () => streamUpload([bytes], attempt), bytes.length, {
@@ -126,8 +128,8 @@ class AzureClient implements BucketClient {
       });
   }
 
-  async joinParts(upload: Upload, count: number, { signal }: Attempt): Promise<void> {
-    const blocks = Array.from({ length: count }, (_, index) => blockId(upload, index));
+  async joinParts(upload: Upload, parts: readonly StagedPart[], { signal }: Attempt): Promise<void> {
+    const blocks = parts.map((_, index) => blockId(upload, index));
     await this.#container.getBlockBlobClient(upload.name).commitBlockList(blocks, { abortSignal: signal });
   }
 

@@ -10,6 +10,8 @@ export interface StoreFailure {
   readonly status: number | undefined;
   /** Node's error codes, such as `ECONNREFUSED`. */
   readonly codes: readonly string[];
+  /** Whether the SDK has corrected the cause, such as the offset of its clock, so that a retry may succeed. */
+  readonly isCorrected?: boolean;
 }
 
 interface KnownCause {
@@ -84,17 +86,16 @@ const NO_CREDENTIALS = /Credential|TokenProvider|SSO/i;
 export function toPortError(
   subject: string,
   found: StoreFailure,
-  { writes, cause }: { readonly writes: boolean; readonly cause?: unknown },
+  { writes }: { readonly writes: boolean },
 ): PortError {
   const status = found.status === undefined ? '' : ` (${found.status})`;
   const text = `${found.name === 'Error' ? 'no answer' : found.name}${status}: ${found.message}`;
   const known = KNOWN_CAUSES.find(({ pattern }) => pattern.test(`${found.name} ${found.message}`));
-  if (known === undefined) return new PortError(byStatus(found, writes), { subject, message: text, cause });
+  if (known === undefined) return new PortError(byStatus(found, writes), { subject, message: text });
   const { failure, isTransient, advice } = known;
   return new PortError(failure, {
     subject,
     message: advice === undefined ? text : `${text.replace(/\.$/, '')}. ${advice}`,
-    cause,
     ...(isTransient !== undefined && { isTransient }),
     ...(advice !== undefined && { hint: CORRECT_IT }),
   });

@@ -1,8 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { ignorePortError, isPortError, messageOf, PortError } from '../../core/errors.ts';
+import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { systemClock } from '../../system/machine.ts';
-import { retry } from '../../system/retry.ts';
 import {
   assertRepositoryKey,
   type ObjectPart,
@@ -11,18 +9,14 @@ import {
   type RepositoryGuarantees,
 } from '../repository.ts';
 import type { BucketAddress } from './bucketAddress.ts';
-import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import type { StoreCredentials } from './credentials.ts';
-import { type Attempt, TimedOut, withTimeout } from './progress.ts';
+import type { Attempt } from './progress.ts';
+import { Requester, type Service, type Timeouts } from './requester.ts';
 
-export interface BucketOptions {
+export interface BucketOptions extends Timeouts {
   /** The address of the service, if it is not the default one. */
   readonly endpoint?: string;
   readonly credentials?: StoreCredentials;
-  /** How long a request may make no progress. */
-  readonly requestTimeoutMs?: number;
-  /** The timeout for the server's first response. */
-  readonly firstAnswerMs?: number;
 }
 
 export interface ByteRange {
@@ -37,6 +31,18 @@ export interface Upload {
   readonly temporary: string;
 }
 
+export interface Part {
+  readonly index: number;
+  readonly bytes: Buffer;
+  readonly digest: string;
+}
+
+export interface StagedPart {
+  readonly digest: string;
+  /** The service's receipt, if it gives one. */
+  readonly tag: string | undefined;
+}
+
 export interface Page {
   /** In ascending order. */
   readonly names: readonly string[];
@@ -48,59 +54,46 @@ export interface Page {
  * The requests of one service. Each method tries once, and throws the SDK's own errors. A missing object is a normal
  * result, but a missing bucket is an error.
  */
-export interface BucketClient {
-  /** Obtains a token in advance, because that can take longer than the timeout for the first response. */
-  authenticate(): Promise<void>;
-  create(name: string, bytes: Buffer, attempt: Attempt): Promise<'created' | 'exists'>;
+export interface BucketClient extends Service {
+  create(name: string, bytes: Buffer, attempt: Attempt, digest?: string): Promise<'created' | 'exists'>;
   replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void>;
-  stagePart(upload: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void>;
+  /** Returns the id of a new upload, if the service assigns it. Such a service also has `abortUpload`. */
+  beginUpload?(name: string, attempt: Attempt): Promise<string | undefined>;
+  stagePart(upload: Upload, part: Part, attempt: Attempt): Promise<StagedPart['tag']>;
   /** Replaces the object with the staged parts, in one step. */
-  joinParts(upload: Upload, count: number, attempt: Attempt): Promise<void>;
+  joinParts(upload: Upload, parts: readonly StagedPart[], attempt: Attempt): Promise<void>;
+  abortUpload?(upload: Upload, attempt: Attempt): Promise<void>;
   read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined>;
   list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page>;
   remove(name: string, attempt: Attempt): Promise<void>;
   modifiedAt(name: string, attempt: Attempt): Promise<number | undefined>;
   /** Returns the properties of this bucket that break the repository's guarantees, in whole sentences. */
   findProblems?(attempt: Attempt): Promise<string[]>;
-  describe(error: unknown): StoreFailure;
+  /** Absent if the SDK keeps only idle connections, which do not prevent the process from exiting. */
+  close?(): void;
 }
-
-/** A request is tried this many times. While the server is throttling, it is retried for `THROTTLED_MS`. */
-const ATTEMPTS = 3;
-const THROTTLED_MS = 10_000;
-/** There is no limit on the total time, because one attempt may take long while it makes progress. */
-const SCHEDULE = { forMs: Infinity, everyMs: 200 } as const;
 
 const PARTS_AT_A_TIME = 2;
 
-/** After the first request to a server has timed out, further requests fail immediately for this long. */
-export const SILENCE_MS = 30_000;
-
-/** A repository in Google Cloud Storage or Azure Blob Storage. It adds timeouts and retries to the service's client. */
-export class BucketRepository implements Repository {
+/** A repository in S3, Google Cloud Storage or Azure Blob Storage. */
+export class BucketRepository<Client extends BucketClient = BucketClient> implements Repository {
   readonly url: string;
-  readonly #client: BucketClient;
-  readonly #prefix: string;
-  readonly #requestTimeoutMs: number;
-  readonly #firstAnswerMs: number;
-  #hasAnswered = false;
-  #silentUntil = 0;
+  protected readonly client: Client;
+  protected readonly prefix: string;
+  protected readonly requests: Requester;
 
-  constructor(client: BucketClient, { url, prefix }: BucketAddress, options: BucketOptions) {
+  constructor(client: Client, { url, prefix }: BucketAddress, options: BucketOptions) {
     this.url = url;
-    this.#client = client;
-    this.#prefix = prefix;
-    this.#requestTimeoutMs = options.requestTimeoutMs ?? 30_000;
-    this.#firstAnswerMs = Math.min(options.firstAnswerMs ?? 5_000, this.#requestTimeoutMs);
+    this.client = client;
+    this.prefix = prefix;
+    this.requests = new Requester(client, options);
   }
 
   /** If the response is lost, reads the object to find out whether this call wrote it. */
-  async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
+  async putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'> {
     assertRepositoryKey(key);
     try {
-      return await this.#send(`put ${key}`, { writes: true }, (attempt) =>
-        this.#client.create(this.#prefix + key, toBuffer(bytes), attempt),
-      );
+      return await this.create(key, toBuffer(bytes), digest);
     } catch (error) {
       if (!isPortError(error, 'outcomeUnknown')) throw error;
       const stored = await this.get(key).catch(() => undefined);
@@ -111,137 +104,85 @@ export class BucketRepository implements Repository {
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     assertRepositoryKey(key);
-    await this.#send(`put ${key}`, { writes: true }, (attempt) =>
-      this.#client.replace(this.#prefix + key, toBuffer(bytes), attempt),
+    await this.requests.write(`put ${key}`, (attempt) =>
+      this.client.replace(this.prefix + key, toBuffer(bytes), attempt),
     );
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
-    return this.#send(`get ${key}`, { writes: false }, (attempt) =>
-      this.#client.read(this.#prefix + key, attempt),
-    );
+    return this.requests.read(`get ${key}`, (attempt) => this.client.read(this.prefix + key, attempt));
   }
 
   getRange(key: string, range: ByteRange): Promise<Uint8Array | undefined> {
-    return this.#send(`get ${key}`, { writes: false }, (attempt) =>
-      this.#client.read(this.#prefix + key, attempt, range),
-    );
+    return this.requests.read(`get ${key}`, (attempt) => this.client.read(this.prefix + key, attempt, range));
   }
 
   async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
     assertRepositoryKey(key);
-    const id = randomUUID();
+    const { client, prefix } = this;
+    const write = <T>(request: (attempt: Attempt) => Promise<T>) =>
+      this.requests.write(`put ${key}`, request);
+    const begin = client.beginUpload?.bind(client, prefix + key);
+    const id = (begin && (await write(begin))) ?? randomUUID();
     const temporary = `${key}.${id}.`;
-    const upload = { name: this.#prefix + key, id, temporary: this.#prefix + temporary };
+    const upload = { name: prefix + key, id, temporary: prefix + temporary };
+    const abort = client.abortUpload?.bind(client, upload);
     try {
-      await TaskPool.each([...parts.entries()], PARTS_AT_A_TIME, async ([index, part]) => {
-        const bytes = toBuffer(await part.read());
-        await this.#send(`put ${key}`, { writes: true }, (attempt) =>
-          this.#client.stagePart(upload, index, bytes, attempt),
-        );
+      const staged = await TaskPool.each([...parts.entries()], PARTS_AT_A_TIME, async ([index, one]) => {
+        const part = { index, digest: one.digest, bytes: toBuffer(await one.read()) };
+        return { digest: one.digest, tag: await write((attempt) => client.stagePart(upload, part, attempt)) };
       });
-      await this.#send(`put ${key}`, { writes: true }, (attempt) =>
-        this.#client.joinParts(upload, parts.length, attempt),
-      );
+      await write((attempt) => client.joinParts(upload, staged, attempt));
+    } catch (error) {
+      // An upload that is neither completed nor aborted keeps its parts, and the store bills for them.
+      if (abort !== undefined) await ignorePortError(() => write(abort));
+      throw error;
     } finally {
-      await ignorePortError(async () => {
-        for await (const leftOver of this.list(temporary)) await this.delete(leftOver);
-      });
+      if (abort === undefined)
+        await ignorePortError(async () => {
+          for await (const leftOver of this.list(temporary)) await this.delete(leftOver);
+        });
     }
   }
 
   async *list(prefix: string): AsyncIterable<string> {
     let token: string | undefined;
     do {
-      const page = await this.#send(`list ${this.#prefix}${prefix}`, { writes: false }, (attempt) =>
-        this.#client.list(this.#prefix + prefix, token, attempt),
+      const page = await this.requests.read(`list ${this.prefix}${prefix}`, (attempt) =>
+        this.client.list(this.prefix + prefix, token, attempt),
       );
-      for (const name of page.names) yield name.slice(this.#prefix.length);
+      for (const name of page.names) yield name.slice(this.prefix.length);
       token = page.next;
     } while (token !== undefined);
   }
 
   delete(key: string): Promise<void> {
-    return this.#send(`delete ${key}`, { writes: true }, (attempt) =>
-      this.#client.remove(this.#prefix + key, attempt),
-    );
+    return this.requests.write(`delete ${key}`, (attempt) => this.client.remove(this.prefix + key, attempt));
   }
 
   async probe(): Promise<RepositoryGuarantees> {
-    const found = await probeRepository(this, `probe/${randomUUID()}`);
-    const problems = await this.#send(
-      'probe',
-      { writes: false },
-      async (attempt) => (await this.#client.findProblems?.(attempt)) ?? [],
-    );
-    return { ...found, problems: [...found.problems, ...problems] };
+    const key = `probe/${randomUUID()}`;
+    const found = await probeRepository(this, key);
+    return { ...found, problems: [...found.problems, ...(await this.findProblems(key))] };
   }
 
   storedAt(key: string): Promise<number | undefined> {
-    return this.#send(`head ${key}`, { writes: false }, (attempt) =>
-      this.#client.modifiedAt(this.#prefix + key, attempt),
+    return this.requests.read(`head ${key}`, (attempt) => this.client.modifiedAt(this.prefix + key, attempt));
+  }
+
+  async close(): Promise<void> {
+    this.client.close?.();
+  }
+
+  protected create(key: string, bytes: Buffer, digest?: string): Promise<'created' | 'exists'> {
+    return this.requests.write(`put ${key}`, (attempt) =>
+      this.client.create(this.prefix + key, bytes, attempt, digest),
     );
   }
 
-  /** The SDKs keep only idle connections, which do not prevent the process from exiting. */
-  async close(): Promise<void> {}
-
-  async #send<T>(
-    subject: string,
-    { writes }: { readonly writes: boolean },
-    request: (attempt: Attempt) => Promise<T>,
-  ): Promise<T> {
-    let attempts = 0;
-    let status: number | undefined;
-    let unknown: PortError | undefined;
-    const once = async () => {
-      attempts += 1;
-      status = undefined;
-      if (!this.#hasAnswered) await this.#prepare(subject);
-      try {
-        const timeoutMs = this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs;
-        const result = await withTimeout(timeoutMs, request);
-        this.#hasAnswered = true;
-        return result;
-      } catch (error) {
-        if (error instanceof TimedOut && !this.#hasAnswered)
-          this.#silentUntil = systemClock.now() + SILENCE_MS;
-        // The SDK's error is not kept as the cause, because it holds the request with its credentials.
-        const found = this.#client.describe(error);
-        status = found.status;
-        this.#hasAnswered ||= status !== undefined;
-        const failure = toPortError(subject, found, { writes });
-        if (failure.failure === 'outcomeUnknown') unknown ??= failure;
-        throw failure;
-      }
-    };
-    const throttledUntil = systemClock.now() + THROTTLED_MS;
-    const isThrottled = () => (status === 429 || status === 503) && systemClock.now() <= throttledUntil;
-    const isRetryable = (error: unknown) =>
-      isPortError(error) && error.isTransient && (attempts < ATTEMPTS || isThrottled());
-    try {
-      return await retry(systemClock, SCHEDULE, once, isRetryable);
-    } catch (error) {
-      // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
-      throw unknown ?? error;
-    }
-  }
-
-  /**
-   * Runs before each request until the server has responded once. A server that accepts connections and never responds
-   * would otherwise cost one timeout for each of the many requests of a command.
-   */
-  async #prepare(subject: string): Promise<void> {
-    if (systemClock.now() < this.#silentUntil) {
-      const message = `no response within ${this.#firstAnswerMs} ms`;
-      throw new PortError('unavailable', { subject, message, isTransient: false });
-    }
-    try {
-      await withTimeout(this.#requestTimeoutMs, () => this.#client.authenticate());
-    } catch (error) {
-      const message = `cannot obtain credentials: ${messageOf(error).split('\n')[0]}`;
-      throw new PortError(error instanceof TimedOut ? 'unavailable' : 'denied', { subject, message });
-    }
+  /** Any test objects get keys that start with `_probeKey`. */
+  protected findProblems(_probeKey: string): Promise<string[]> {
+    return this.requests.read('probe', async (attempt) => (await this.client.findProblems?.(attempt)) ?? []);
   }
 }
 

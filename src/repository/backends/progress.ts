@@ -8,10 +8,7 @@ export interface Attempt {
   progress(withinMs?: number): void;
 }
 
-/** Its name makes the AWS SDK retry the request. */
-export class TimedOut extends Error {
-  override readonly name = 'TimeoutError';
-}
+export class TimedOut extends Error {}
 
 /** Rejects when the request has made no progress for `timeoutMs`, even if the SDK ignores the signal. */
 export async function withTimeout<T>(

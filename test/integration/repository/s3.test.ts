@@ -2,6 +2,7 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { sha256 } from '../../../src/core/canonical.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import { openS3Repository, type S3Options } from '../../../src/repository/backends/s3/s3.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
@@ -82,6 +83,18 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     const { Body } = await client.send(new GetObjectCommand({ Bucket: bucket, Key: 'a/b/c.json' }));
     expect(await Body?.transformToString()).toBe('{}');
     client.destroy();
+    await repository.close();
+  });
+
+  test('writes an object in parts, and reads a range across them', async () => {
+    const repository = await openS3Repository(`s3://${await s3.newBucket()}/a`, options);
+    const contents = [Buffer.alloc(5 * 1024 * 1024, 'a'), Buffer.from('bc')];
+    await repository.putInParts(
+      'big',
+      contents.map((part) => ({ digest: sha256(part), read: async () => part })),
+    );
+    expect(await repository.getRange('big', { from: 5 * 1024 * 1024 - 1, length: 3 })).toEqual(bytes('abc'));
+    expect(await repository.getRange('missing', { from: 0, length: 1 })).toBeUndefined();
     await repository.close();
   });
 
@@ -181,6 +194,48 @@ describe('an S3 server that misbehaves', () => {
     const objects = new Map([['/bucket/k', Buffer.from('theirs')]]);
     const repository = await repositoryAt(losing(objects, () => true));
     expect(await repository.putIfAbsent('k', bytes('ours'))).toBe('exists');
+  });
+
+  test('a put has an unknown outcome when its response is lost and the retry is denied', async () => {
+    let requests = 0;
+    const repository = await repositoryAt((request, response) => {
+      requests += 1;
+      if (requests === 1) request.resume().on('end', () => request.socket.resetAndDestroy());
+      else refusing(403, 'AccessDenied')(request, response);
+    });
+    await expect(repository.putIfAbsent('k', bytes('x'))).rejects.toMatchObject({
+      failure: 'outcomeUnknown',
+    });
+  });
+
+  test("a request that is rejected for its date is signed again with the server's time", async () => {
+    const serverTime = new Date(Date.now() + 3_600_000);
+    let requests = 0;
+    const repository = await repositoryAt((request, response) => {
+      requests += 1;
+      response.setHeader('date', serverTime.toUTCString());
+      if (requests === 1) refusing(403, 'RequestTimeTooSkewed')(request, response);
+      else response.end('there');
+    });
+    expect(await repository.get('k')).toEqual(bytes('there'));
+  });
+
+  test('a server that answers 503 gets three attempts', async () => {
+    const answer = vi.fn(refusing(503, 'ServiceUnavailable'));
+    await expect((await repositoryAt(answer)).get('k')).rejects.toMatchObject({ failure: 'unavailable' });
+    expect(answer).toHaveBeenCalledTimes(3);
+  });
+
+  test('a failed upload in parts is aborted', async () => {
+    const methods: (string | undefined)[] = [];
+    const repository = await repositoryAt((request, response) => {
+      methods.push(request.method);
+      if (request.method === 'PUT') refusing(403, 'AccessDenied')(request, response);
+      else response.end('<Result><UploadId>1</UploadId></Result>');
+    });
+    const part = { digest: sha256('x'), read: async () => bytes('x') };
+    await expect(repository.putInParts('k', [part])).rejects.toMatchObject({ failure: 'denied' });
+    expect(methods).toEqual(['POST', 'PUT', 'DELETE']);
   });
 
   test('a put has an unknown outcome and a read is unavailable when the server never answers', async () => {

@@ -1,6 +1,6 @@
 import { HeadObjectCommand } from '@aws-sdk/client-s3';
 import { onTestFinished } from 'vitest';
-import type { Retention } from '../../../src/repository/backends/s3/failures.ts';
+import type { Retention } from '../../../src/repository/backends/s3/protection.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { MemoryRepository } from '../memory/repository.ts';

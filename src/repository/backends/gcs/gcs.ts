@@ -10,6 +10,8 @@ import {
   BucketRepository,
   type ByteRange,
   type Page,
+  type Part,
+  type StagedPart,
   type Upload,
 } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
@@ -72,14 +74,18 @@ class GcsClient implements BucketClient {
     return this.#save(name, bytes, attempt, { ifAbsent: false });
   }
 
-  stagePart({ temporary }: Upload, index: number, bytes: Buffer, attempt: Attempt): Promise<void> {
-    return this.replace(`${temporary}${index}`, bytes, attempt);
+  async stagePart({ temporary }: Upload, { index, bytes }: Part, attempt: Attempt): Promise<undefined> {
+    await this.replace(`${temporary}${index}`, bytes, attempt);
   }
 
   /** One request composes at most 32 objects, so more parts are first composed into intermediate objects. */
-  async joinParts({ name, temporary }: Upload, count: number, attempt: Attempt): Promise<void> {
+  async joinParts(
+    { name, temporary }: Upload,
+    parts: readonly StagedPart[],
+    attempt: Attempt,
+  ): Promise<void> {
     const bucket = this.#bucket(attempt);
-    const names = Array.from({ length: count }, (_, index) => `${temporary}${index}`);
+    const names = parts.map((_, index) => `${temporary}${index}`);
     while (names.length > MAX_SOURCES) {
       const joined = `${temporary}joined-${names.length}`;
       await bucket.combine(names.splice(0, MAX_SOURCES, joined), joined);

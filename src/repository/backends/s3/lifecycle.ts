@@ -1,21 +1,26 @@
 import { GetBucketLifecycleConfigurationCommand, type LifecycleRule as S3Rule } from '@aws-sdk/client-s3';
 import type { LifecycleRule } from '../../checks/lifecycleRule.ts';
-import { createS3Client, type S3ClientOptions } from './client.ts';
-import { translate } from './failures.ts';
+import { Requester } from '../requester.ts';
+import { S3Bucket, type S3Options } from './bucket.ts';
+import { during } from './client.ts';
 
 /** An object in these classes must be restored, which takes hours, before it can be read. */
 const OFFLINE_CLASSES: readonly (string | undefined)[] = ['GLACIER', 'DEEP_ARCHIVE'];
 
-export async function readS3Rules(bucket: string, options: S3ClientOptions): Promise<LifecycleRule[]> {
-  const client = createS3Client(`s3://${bucket}`, options);
+export async function readS3Rules(bucket: string, options: S3Options): Promise<LifecycleRule[]> {
+  const client = new S3Bucket({ bucket, url: `s3://${bucket}` }, options);
   try {
-    const { Rules = [] } = await client.send(new GetBucketLifecycleConfigurationCommand({ Bucket: bucket }));
-    return Rules.flatMap(convertS3Rule);
-  } catch (error) {
-    if (error instanceof Error && error.name === 'NoSuchLifecycleConfiguration') return [];
-    throw translate('read the lifecycle rules', error, { writes: false });
+    return await new Requester(client, options).read('read the lifecycle rules', (attempt) =>
+      client.sdk.send(during(attempt, new GetBucketLifecycleConfigurationCommand({ Bucket: bucket }))).then(
+        ({ Rules = [] }) => Rules.flatMap(convertS3Rule),
+        (error: unknown) => {
+          if (client.describe(error).name === 'NoSuchLifecycleConfiguration') return [];
+          throw error;
+        },
+      ),
+    );
   } finally {
-    client.destroy();
+    client.close();
   }
 }
 

@@ -1,9 +1,11 @@
-import { PutObjectRetentionCommand, type S3Client } from '@aws-sdk/client-s3';
+import { PutObjectRetentionCommand } from '@aws-sdk/client-s3';
 import { isPortError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { LOCK_LEAD_MS, type Locks } from '../../repository.ts';
-import { serverTime } from './client.ts';
-import { DAY_MS, lockMode, type Retention, translate } from './failures.ts';
+import type { Requester } from '../requester.ts';
+import type { S3Bucket } from './bucket.ts';
+import { during } from './client.ts';
+import { DAY_MS, explainMissingLock, lockMode, type Retention } from './protection.ts';
 import type { Lock, S3Versions } from './versions.ts';
 
 /**
@@ -15,9 +17,9 @@ const PARALLEL_REQUESTS = 16;
 const MAX_REMEMBERED = 100_000;
 
 interface S3LocksDeps {
-  readonly client: S3Client;
+  readonly bucket: S3Bucket;
+  readonly requests: Requester;
   readonly versions: S3Versions;
-  readonly bucket: string;
   readonly prefix: string;
   readonly retention: Retention;
 }
@@ -70,19 +72,18 @@ export class S3Locks implements Locks {
   }
 
   async #setLock(name: string, { versionId, mode, until }: Lock & { readonly until: number }): Promise<void> {
-    const { client, bucket } = this.#deps;
-    const command = new PutObjectRetentionCommand({
-      Bucket: bucket,
-      Key: name,
-      VersionId: versionId,
-      Retention: { Mode: mode, RetainUntilDate: new Date(until) },
-    });
-    await client.send(command).catch((error: unknown) => {
-      throw translate(`extend the lock of ${name}`, error, { writes: true, locks: true });
-    });
+    const { bucket, requests } = this.#deps;
+    const subject = `extend the lock of ${name}`;
+    const Retention = { Mode: mode, RetainUntilDate: new Date(until) };
+    const input = { Bucket: bucket.name, Key: name, VersionId: versionId, Retention };
+    await requests.write(subject, (attempt) =>
+      bucket.sdk
+        .send(during(attempt, new PutObjectRetentionCommand(input)))
+        .catch(explainMissingLock(subject)),
+    );
   }
 
   #endOfPeriod(): number {
-    return serverTime(this.#deps.client) + this.#deps.retention.days * DAY_MS;
+    return this.#deps.bucket.serverTime() + this.#deps.retention.days * DAY_MS;
   }
 }

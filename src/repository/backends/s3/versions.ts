@@ -1,11 +1,10 @@
-import { HeadObjectCommand, ListObjectVersionsCommand, type S3Client } from '@aws-sdk/client-s3';
-import { PortError } from '../../../core/errors.ts';
+import { ListObjectVersionsCommand } from '@aws-sdk/client-s3';
+import { isPortError, PortError } from '../../../core/errors.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
-import { serverTime } from './client.ts';
-import { DAY_MS, isMissingKey, isUnsupported, translate } from './failures.ts';
-
-/** The metadata of objects that `put` writes. They are written without a lock, because they may be overwritten. */
-export const REPLACEABLE = { 'vlog-dr': 'replaceable' } as const;
+import type { Requester } from '../requester.ts';
+import type { S3Bucket } from './bucket.ts';
+import { during } from './client.ts';
+import { DAY_MS, REPLACEABLE } from './protection.ts';
 
 export interface Version {
   readonly id: string | undefined;
@@ -44,17 +43,17 @@ const BATCH = /(^|\/)restate-records\/\d+\/\d{10}\/batches\//;
  * version that is still locked, whatever has been stored on top of it.
  */
 export class S3Versions {
-  readonly #client: S3Client;
-  readonly #bucket: string;
+  readonly #bucket: S3Bucket;
+  readonly #requests: Requester;
   readonly #retentionMs: number;
   readonly #heads = new Semaphore(PARALLEL_HEADS);
   /** The hidden versions whose locks have ended. Most of them were pruned, and every listing meets them again. */
   readonly #unlocked = new Set<string>();
   #isUnsupported = false;
 
-  constructor(client: S3Client, bucket: string, retentionMs: number) {
-    this.#client = client;
+  constructor(bucket: S3Bucket, requests: Requester, retentionMs: number) {
     this.#bucket = bucket;
+    this.#requests = requests;
     this.#retentionMs = retentionMs;
   }
 
@@ -105,7 +104,7 @@ export class S3Versions {
     // A bucket without versioning calls its only version `null`. Such a version cannot be locked.
     for (const version of versions.filter((one) => isVersioned(one) || !one.isCurrent)) {
       const id = `${version.id} ${name}`;
-      const now = serverTime(this.#client);
+      const now = this.#bucket.serverTime();
       const firstEnd = version.storedAt + this.#retentionMs;
       if (this.#unlocked.has(id) || (BATCH.test(name) && firstEnd + DAY_MS < now)) continue;
       const lock = await this.readLock(name, version);
@@ -120,31 +119,31 @@ export class S3Versions {
 
   /** Reads the lock of a version, by default of the current one. Returns `undefined` if the version does not exist. */
   async readLock(name: string, version?: Version): Promise<Lock | undefined> {
-    const command = new HeadObjectCommand({ Bucket: this.#bucket, Key: name, ...selectVersion(version) });
-    try {
-      const head = await this.#heads.take(() => this.#client.send(command));
-      return {
+    // Only a hidden version is requested by its id, because that needs an extra permission.
+    const id = version?.isCurrent === false ? version.id : undefined;
+    const head = await this.#heads.take(() =>
+      this.#requests.read(`head ${name}`, (attempt) => this.#bucket.head(name, attempt, id)),
+    );
+    return (
+      head && {
         versionId: head.VersionId,
         mode: head.ObjectLockMode,
         until: head.ObjectLockRetainUntilDate?.getTime(),
         isReplaceable: head.Metadata?.['vlog-dr'] === REPLACEABLE['vlog-dr'],
-      };
-    } catch (error) {
-      if (isMissingKey(error)) return undefined;
-      throw translate(`head ${name}`, error, { writes: false });
-    }
+      }
+    );
   }
 
   async #page(prefix: string, marker: Marker, isFirst: boolean) {
+    const input = { Bucket: this.#bucket.name, Prefix: prefix, ...marker };
     try {
-      const page = await this.#client.send(
-        new ListObjectVersionsCommand({ Bucket: this.#bucket, Prefix: prefix, ...marker }),
+      const page = await this.#requests.read(`versions of ${prefix}`, (attempt) =>
+        this.#bucket.sdk.send(during(attempt, new ListObjectVersionsCommand(input))),
       );
       this.#isUnsupported = false;
       return page;
     } catch (error) {
-      if (!isFirst || !isUnsupported(error))
-        throw translate(`versions of ${prefix}`, error, { writes: false });
+      if (!isFirst || !isPortError(error, 'denied')) throw error;
       this.#isUnsupported = true;
       return undefined;
     }
@@ -158,12 +157,4 @@ interface Marker {
 
 export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
   return id !== undefined && id !== 'null';
-}
-
-/**
- * Returns the version id only if the version is hidden, because requesting a specific version needs an extra
- * permission.
- */
-export function selectVersion(version: Version | undefined): { readonly VersionId?: string | undefined } {
-  return version === undefined || version.isCurrent ? {} : { VersionId: version.id };
 }

@@ -1,0 +1,124 @@
+import { isPortError, messageOf, PortError } from '../../core/errors.ts';
+import { systemClock } from '../../system/machine.ts';
+import { retry } from '../../system/retry.ts';
+import { type StoreFailure, toPortError } from './bucketFailures.ts';
+import { type Attempt, TimedOut, withTimeout } from './progress.ts';
+
+export interface Timeouts {
+  /** How long a request may make no progress. */
+  readonly requestTimeoutMs?: number;
+  /** The timeout for the server's first response. */
+  readonly firstAnswerMs?: number;
+}
+
+/** What a `Requester` needs to know about an object store's service. */
+export interface Service {
+  /** Obtains a token in advance, because that can take longer than the timeout for the first response. */
+  authenticate(): Promise<void>;
+  describe(error: unknown): StoreFailure;
+  readonly retries?: Retries;
+}
+
+interface Retries {
+  readonly everyMs: number;
+  /** While the server is throttling, a request is retried for this long, even after its last attempt. */
+  readonly throttledForMs: number;
+  /** The pause after a throttled attempt. */
+  readonly throttledEveryMs: number;
+}
+
+const RETRIES: Retries = { everyMs: 200, throttledForMs: 10_000, throttledEveryMs: 200 };
+/** There is no limit on the total time, because one attempt may take long while it makes progress. */
+const ATTEMPTS = 3;
+
+/** After the first request to a server has timed out, further requests fail immediately for this long. */
+const SILENCE_MS = 30_000;
+
+/** Sends requests to an object store with timeouts and retries, and converts their failures to `PortError`. */
+export class Requester {
+  readonly #service: Service;
+  readonly #requestTimeoutMs: number;
+  readonly #firstAnswerMs: number;
+  #hasAnswered = false;
+  #silentUntil = 0;
+
+  constructor(service: Service, { requestTimeoutMs = 30_000, firstAnswerMs = 5_000 }: Timeouts) {
+    this.#service = service;
+    this.#requestTimeoutMs = requestTimeoutMs;
+    this.#firstAnswerMs = Math.min(firstAnswerMs, requestTimeoutMs);
+  }
+
+  read<T>(subject: string, request: (attempt: Attempt) => Promise<T>): Promise<T> {
+    return this.#send(subject, { writes: false }, request);
+  }
+
+  /** Throws `outcomeUnknown` if any attempt may have taken effect. */
+  write<T>(subject: string, request: (attempt: Attempt) => Promise<T>): Promise<T> {
+    return this.#send(subject, { writes: true }, request);
+  }
+
+  async #send<T>(
+    subject: string,
+    { writes }: { readonly writes: boolean },
+    request: (attempt: Attempt) => Promise<T>,
+  ): Promise<T> {
+    const { everyMs, throttledForMs, throttledEveryMs } = this.#service.retries ?? RETRIES;
+    const throttledUntil = systemClock.now() + throttledForMs;
+    let isThrottled = false;
+    let mayRetry = false;
+    let unknown: PortError | undefined;
+    const once = async (earlier: number): Promise<T> => {
+      mayRetry = false;
+      if (!this.#hasAnswered) await this.#prepare(subject);
+      try {
+        const result = await withTimeout(
+          this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs,
+          request,
+        );
+        this.#hasAnswered = true;
+        return result;
+      } catch (error) {
+        if (isPortError(error)) throw error;
+        if (error instanceof TimedOut && !this.#hasAnswered)
+          this.#silentUntil = systemClock.now() + SILENCE_MS;
+        // The SDK's error is not kept as the cause, because it holds the request with its credentials.
+        const found = this.#service.describe(error);
+        const failure = toPortError(subject, found, { writes });
+        this.#hasAnswered ||= found.status !== undefined;
+        if (failure.failure === 'outcomeUnknown') unknown ??= failure;
+        isThrottled = found.status === 429 || found.status === 503;
+        const hasAttemptsLeft = earlier + 1 < ATTEMPTS || (isThrottled && systemClock.now() < throttledUntil);
+        mayRetry = hasAttemptsLeft && (failure.isTransient || found.isCorrected === true);
+        throw failure;
+      }
+    };
+    try {
+      const schedule = { everyMs: () => (isThrottled ? throttledEveryMs : everyMs) };
+      return await retry(systemClock, schedule, once, () => mayRetry);
+    } catch (error) {
+      // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
+      throw unknown ?? error;
+    }
+  }
+
+  /**
+   * Runs before each request until the server has responded once. A server that accepts connections and never responds
+   * would otherwise cost one timeout for each of the many requests of a command.
+   */
+  async #prepare(subject: string): Promise<void> {
+    if (systemClock.now() < this.#silentUntil) {
+      const message = `no answer: no response within ${this.#firstAnswerMs} ms`;
+      throw new PortError('unavailable', { subject, message });
+    }
+    const authenticate = async (): Promise<void> => {
+      try {
+        await withTimeout(this.#requestTimeoutMs, () => this.#service.authenticate());
+      } catch (error) {
+        const message = `cannot obtain credentials: ${messageOf(error).split('\n')[0]}`;
+        throw new PortError(error instanceof TimedOut ? 'unavailable' : 'denied', { subject, message });
+      }
+    };
+    const schedule = { attempts: ATTEMPTS, everyMs: RETRIES.everyMs };
+    await retry(systemClock, schedule, authenticate, (error) => isPortError(error, 'unavailable'));
+  }
+}

@@ -1,0 +1,234 @@
+import {
+  AbortMultipartUploadCommand,
+  CompleteMultipartUploadCommand,
+  CreateMultipartUploadCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  HeadObjectCommand,
+  type HeadObjectCommandOutput,
+  ListObjectsV2Command,
+  PutObjectCommand,
+  type PutObjectCommandInput,
+  type S3Client,
+  UploadPartCommand,
+} from '@aws-sdk/client-s3';
+import { sha256 } from '../../../core/canonical.ts';
+import { PortError } from '../../../core/errors.ts';
+import { errorCodes } from '../../../system/network.ts';
+import type { StoreFailure } from '../bucketFailures.ts';
+import type { BucketClient, ByteRange, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
+import type { Attempt } from '../progress.ts';
+import { createS3Client, during, type S3ClientOptions } from './client.ts';
+import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
+
+export interface S3Options extends Protection, S3ClientOptions {}
+
+/** The number of retries of a conditional write if the server reports that another one is in progress. */
+const CONFLICTS = 5;
+const MEASURABLE_SKEW_MS = 60_000;
+
+/** The requests to one bucket of any S3-compatible store. */
+export class S3Bucket implements BucketClient {
+  /** These are close to the SDK's own pauses. S3 also answers 503 during an outage, so it gets no extra attempts. */
+  readonly retries = { everyMs: 75, throttledForMs: 0, throttledEveryMs: 250 } as const;
+  readonly name: string;
+  readonly sdk: S3Client;
+  readonly #encryption: Partial<PutObjectCommandInput>;
+
+  constructor({ bucket, url }: { readonly bucket: string; readonly url: string }, options: S3Options) {
+    this.name = bucket;
+    this.sdk = createS3Client(url, options);
+    this.#encryption = encryptionHeaders(options.encryption);
+  }
+
+  /** The store compares lock dates with its own clock. The SDK measures how far this machine's clock is from it. */
+  serverTime(): number {
+    const { systemClockOffset } = this.sdk.config;
+    // The measurement is only accurate to the duration of a request.
+    return Date.now() + (Math.abs(systemClockOffset) > MEASURABLE_SKEW_MS ? systemClockOffset : 0);
+  }
+
+  async authenticate(): Promise<void> {
+    await this.sdk.config.credentials();
+  }
+
+  async create(
+    name: string,
+    bytes: Buffer,
+    attempt: Attempt,
+    digest?: string,
+  ): Promise<'created' | 'exists'> {
+    return (await this.createVersion(name, { bytes, digest }, attempt)) === 'exists' ? 'exists' : 'created';
+  }
+
+  async createVersion(
+    name: string,
+    content: Content,
+    attempt: Attempt,
+    headers: Partial<PutObjectCommandInput> = {},
+  ): Promise<{ readonly id: string | undefined } | 'exists'> {
+    for (let conflicts = 0; ; conflicts += 1) {
+      try {
+        return { id: await this.putVersion(name, content, attempt, { IfNoneMatch: '*', ...headers }) };
+      } catch (error) {
+        const { status } = this.describe(error);
+        if (status === 412) return 'exists';
+        // 409 means that another conditional write of this key was in progress. This request had no effect, and the
+        // retry sees the result of the other write.
+        if (status !== 409 || conflicts === CONFLICTS) throw error;
+      }
+    }
+  }
+
+  async replace(name: string, bytes: Buffer, attempt: Attempt): Promise<void> {
+    await this.putVersion(name, { bytes }, attempt, { Metadata: REPLACEABLE });
+  }
+
+  /**
+   * Returns the id of the new version. Sends a Buffer, never a stream, and names the checksum algorithm: servers check
+   * the SHA-256 only then.
+   */
+  async putVersion(
+    name: string,
+    { bytes, digest = sha256(bytes) }: Content,
+    attempt: Attempt,
+    headers: Partial<PutObjectCommandInput>,
+  ): Promise<string | undefined> {
+    const command = new PutObjectCommand({
+      ...this.#object(name),
+      Body: bytes,
+      ChecksumAlgorithm: 'SHA256',
+      ChecksumSHA256: toBase64(digest),
+      ContentType: 'application/json',
+      ...this.#encryption,
+      ...headers,
+    });
+    return (await this.sdk.send(during(attempt, command))).VersionId;
+  }
+
+  async beginUpload(name: string, attempt: Attempt): Promise<string | undefined> {
+    const input = { ...this.#object(name), ChecksumAlgorithm: 'SHA256' as const, ...this.#encryption };
+    return (await this.sdk.send(during(attempt, new CreateMultipartUploadCommand(input)))).UploadId;
+  }
+
+  async stagePart(
+    upload: Upload,
+    { index, bytes, digest }: Part,
+    attempt: Attempt,
+  ): Promise<string | undefined> {
+    const command = new UploadPartCommand({
+      ...this.#upload(upload),
+      PartNumber: index + 1,
+      Body: bytes,
+      ChecksumAlgorithm: 'SHA256',
+      ChecksumSHA256: toBase64(digest),
+    });
+    return (await this.sdk.send(during(attempt, command))).ETag;
+  }
+
+  async joinParts(upload: Upload, parts: readonly StagedPart[], attempt: Attempt): Promise<void> {
+    const Parts = parts.map(({ digest, tag }, index) => ({
+      PartNumber: index + 1,
+      ChecksumSHA256: toBase64(digest),
+      ETag: tag,
+    }));
+    const command = new CompleteMultipartUploadCommand({
+      ...this.#upload(upload),
+      MultipartUpload: { Parts },
+    });
+    await this.sdk.send(during(attempt, command));
+  }
+
+  async abortUpload(upload: Upload, attempt: Attempt): Promise<void> {
+    await this.sdk.send(during(attempt, new AbortMultipartUploadCommand(this.#upload(upload))));
+  }
+
+  async read(
+    name: string,
+    attempt: Attempt,
+    range?: ByteRange,
+    versionId?: string,
+  ): Promise<Uint8Array | undefined> {
+    const Range = range && `bytes=${range.from}-${range.from + range.length - 1}`;
+    const command = new GetObjectCommand({ ...this.#object(name), Range, VersionId: versionId });
+    const object = await this.#unlessMissing(this.sdk.send(during(attempt, command)));
+    return await object?.Body?.transformToByteArray();
+  }
+
+  async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {
+    const command = new ListObjectsV2Command({ Bucket: this.name, Prefix: prefix, ContinuationToken: token });
+    const {
+      Contents = [],
+      IsTruncated,
+      NextContinuationToken: next,
+    } = await this.sdk.send(during(attempt, command));
+    if (IsTruncated === true && next === undefined)
+      throw new PortError('corrupt', {
+        subject: 'list',
+        message: 'the listing is truncated but has no continuation token',
+      });
+    return { names: Contents.flatMap(({ Key }) => Key ?? []), next };
+  }
+
+  async remove(name: string, attempt: Attempt): Promise<void> {
+    await this.#unlessMissing(this.sdk.send(during(attempt, new DeleteObjectCommand(this.#object(name)))));
+  }
+
+  head(name: string, attempt: Attempt, versionId?: string): Promise<HeadObjectCommandOutput | undefined> {
+    const command = new HeadObjectCommand({ ...this.#object(name), VersionId: versionId });
+    return this.#unlessMissing(this.sdk.send(during(attempt, command)));
+  }
+
+  async modifiedAt(name: string, attempt: Attempt): Promise<number | undefined> {
+    return (await this.head(name, attempt))?.LastModified?.getTime();
+  }
+
+  close(): void {
+    this.sdk.destroy();
+  }
+
+  describe(error: unknown): StoreFailure {
+    if (!(error instanceof Error))
+      return { name: 'Error', message: String(error), status: undefined, codes: [] };
+    const { httpStatusCode: status, clockSkewCorrected } = (error as SdkError).$metadata ?? {};
+    return {
+      name: error.name,
+      message: 'BucketName' in error ? `${error.message} (${String(error.BucketName)})` : error.message,
+      // If a successful response breaks off, the SDK still attaches its status.
+      status: status !== undefined && status < 300 ? undefined : status,
+      codes: errorCodes(error),
+      isCorrected: clockSkewCorrected === true,
+    };
+  }
+
+  #unlessMissing<T>(request: Promise<T>): Promise<T | undefined> {
+    return request.catch((error: unknown) => {
+      const { name, status } = this.describe(error);
+      // A missing bucket must not be mistaken for a missing object.
+      if (status === 404 && name !== 'NoSuchBucket') return undefined;
+      throw error;
+    });
+  }
+
+  #object(name: string): { Bucket: string; Key: string } {
+    return { Bucket: this.name, Key: name };
+  }
+
+  #upload({ name, id }: Upload): { Bucket: string; Key: string; UploadId: string } {
+    return { ...this.#object(name), UploadId: id };
+  }
+}
+
+interface Content {
+  readonly bytes: Buffer;
+  /** The SHA-256 of the bytes, if the caller already has it. */
+  readonly digest?: string | undefined;
+}
+
+interface SdkError {
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
+}
+
+function toBase64(digest: string): string {
+  return Buffer.from(digest, 'hex').toString('base64');
+}
