@@ -2,12 +2,9 @@ import type { Durability, Location } from '../core/durability.ts';
 import type { ClusterId, ServerId } from '../core/ids.ts';
 import type { Tolerance } from '../core/placement/tolerance.ts';
 import type { MemberConfig } from './members.ts';
-import type {
-  EtcdConfigInput,
-  RepositoryConfigInput,
-  RestateConfigInput,
-  ZooKeeperMetaStoreConfig,
-} from './schema.ts';
+import type { EtcdConfigInput, ZooKeeperMetaStoreConfig } from './schema/metaStore.ts';
+import type { RepositoryConfigInput } from './schema/repository.ts';
+import type { RestateConfigInput } from './schema/restate.ts';
 
 interface CommonConfig {
   readonly file: string;

@@ -1,6 +1,8 @@
 import { stringify } from 'yaml';
 import type { parseMetaStore } from './normalize.ts';
-import type { ClusterConfigInput, RepositoryConfigInput, RestateConfigInput } from './schema.ts';
+import type { ClusterConfigInput } from './schema/native.ts';
+import type { RepositoryConfigInput } from './schema/repository.ts';
+import type { RestateConfigInput } from './schema/restate.ts';
 
 export type DraftServer = ClusterConfigInput['logServers'][number];
 

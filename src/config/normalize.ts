@@ -15,12 +15,10 @@ import type {
 import type { MemberConfig } from './members.ts';
 import { describeValue } from './problems.ts';
 import { ADDRESS_FORMS, isDialable } from './restateAddresses.ts';
-import type {
-  ClusterConfigInput,
-  EtcdConfigInput,
-  RepositoryConfigInput,
-  RestateConfigInput,
-} from './schema.ts';
+import type { EtcdConfigInput } from './schema/metaStore.ts';
+import type { ClusterConfigInput } from './schema/native.ts';
+import type { RepositoryConfigInput } from './schema/repository.ts';
+import type { RestateConfigInput } from './schema/restate.ts';
 import { resolveZooKeeper, zooKeeperAt } from './zookeeperMetaStore.ts';
 
 /** Values that override the file. Flags take precedence over `VLOG_DR_*` variables. */

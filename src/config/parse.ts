@@ -4,7 +4,9 @@ import { type AnyConfig, type Config, type ConfigProblem, ENVIRONMENT } from './
 import { type ConfigOverrides, type Context, normalize, normalizeRestate } from './normalize.ts';
 import { configError, parseYaml, toProblems } from './problems.ts';
 import { ruleProblems } from './rules.ts';
-import { clusterConfigSchema, namedClustersSchema, restateConfigSchema } from './schema.ts';
+import { clusterConfigSchema } from './schema/native.ts';
+import { restateConfigSchema } from './schema/restate.ts';
+import { namedClustersSchema } from './schema.ts';
 
 interface ParseRequest {
   readonly text: string;

@@ -55,9 +55,7 @@ function describeExpected(issue: z.core.$ZodIssue): string {
     case 'too_big':
       return `at most ${issue.maximum}`;
     default:
-      return issue.code === 'invalid_format' && issue.format === 'uuid'
-        ? 'a UUID'
-        : issue.message.replace(/^expected /, '');
+      return issue.code === 'invalid_format' && issue.format === 'uuid' ? 'a UUID' : issue.message;
   }
 }
 

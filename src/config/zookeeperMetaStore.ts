@@ -1,7 +1,7 @@
 import { formatServer, formatZooKeeperUrl, parseZooKeeperUrl } from '../log/zookeeper/address.ts';
 import type { ConfigProblem, MetaStoreConfig } from './config.ts';
 import { describeValue } from './problems.ts';
-import type { ZooKeeperMetaStoreConfig } from './schema.ts';
+import type { ZooKeeperMetaStoreConfig } from './schema/metaStore.ts';
 
 export type ZooKeeperMemberConfig = NonNullable<ZooKeeperMetaStoreConfig['members']>[number];
 

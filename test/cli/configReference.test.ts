@@ -5,7 +5,8 @@ import { parse } from 'yaml';
 import { z } from 'zod';
 import { ENVIRONMENT } from '../../src/config/config.ts';
 import { draftConfig } from '../../src/config/draft.ts';
-import { clusterConfigSchema, restateConfigSchema } from '../../src/config/schema.ts';
+import { clusterConfigSchema } from '../../src/config/schema/native.ts';
+import { restateConfigSchema } from '../../src/config/schema/restate.ts';
 import { runMain } from '../support/inProcess.ts';
 
 const PAGE = join(import.meta.dirname, '../../docs/configuration.md');

@@ -1,7 +1,7 @@
 import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
-import type { RestateConfigInput } from '../../config/schema.ts';
+import type { RestateConfigInput } from '../../config/schema/restate.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';

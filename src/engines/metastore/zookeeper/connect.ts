@@ -1,4 +1,4 @@
-import type { ZooKeeperMetaStoreConfig } from '../../../config/schema.ts';
+import type { ZooKeeperMetaStoreConfig } from '../../../config/schema/metaStore.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import {
   ZooKeeperMetaStore,

@@ -1,7 +1,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
-import type { ZooKeeperMetaStoreConfig } from '../../../config/schema.ts';
+import type { ZooKeeperMetaStoreConfig } from '../../../config/schema/metaStore.ts';
 import { listZooKeeperMembers, type ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, PortError, refusal } from '../../../core/errors.ts';
