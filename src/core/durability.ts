@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import { canonicalJson } from './canonical.ts';
 import type { durabilitySchema, Frozen, nodesetMemberSchema, successorRulesSchema } from './codec/common.ts';
 import { grouped } from './compare.ts';
 import { assertNever } from './errors.ts';
@@ -247,7 +248,7 @@ function canHostUnder(
 }
 
 export function sameDurability(a: Durability, b: Durability): boolean {
-  return describeDurability(a) === describeDurability(b);
+  return canonicalJson(a) === canonicalJson(b);
 }
 
 /** Whether a nodeset with this policy may succeed a loglet with these rules. */

@@ -231,6 +231,8 @@ export const metaStoreHealthSchema = z.strictObject({
       isMember: z.literal(false).exactOptional(),
       /** `false` for an etcd learner or a ZooKeeper observer, neither of which counts towards a majority. */
       isVoter: z.literal(false).exactOptional(),
+      /** Restate's built-in store only: `false` if the node answers but is not a working member, as while it starts. */
+      isServing: z.literal(false).exactOptional(),
       /** etcd learners only: the id that `etcdctl member promote` takes. */
       learnerId: z.string().exactOptional(),
     }),

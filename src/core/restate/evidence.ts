@@ -96,6 +96,8 @@ export interface PartitionAnswer {
   readonly state: 'yes' | 'no' | 'unknown';
   /** Present if the partition was called and failed every attempt. */
   readonly wasCalled?: true;
+  /** Why the partition was not called, for the cases that callers treat differently. */
+  readonly reason?: 'noLeader' | 'replicasUnknown';
   readonly detail?: string;
 }
 

@@ -1,3 +1,4 @@
+import { canonicalJson } from '../canonical.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
 import { newestCopy } from './sets.ts';
@@ -52,7 +53,8 @@ export function findContradictedFlags(evidence: SetEvidence, logs: readonly Rebu
   const nodes = newestCopy(NODES, evidence.sets)?.set;
   const table = newestCopy(PARTITIONS, evidence.sets)?.set;
   const messages: string[] = [];
-  if (features && nodes?.nodes && formatFeatures(features) !== formatFeatures(nodes.nodes.features))
+  const sorted = (names: readonly string[]): string => canonicalJson([...names].sort());
+  if (features && nodes?.nodes && sorted(features) !== sorted(nodes.nodes.features))
     messages.push(
       `--features ${formatFeatures(features)} contradicts ${nodes.name}, which has ${formatFeatures(nodes.nodes.features)}. Leave the flag out.`,
     );

@@ -31,7 +31,9 @@ function storeOf(statuses: readonly string[], electedAfter: number) {
 
 test('waits for a majority to elect a leader, so that a restart is not reported as a loss', async () => {
   const store = storeOf(['MEMBER', 'STARTING_UP', 'AWAITING_PROVISIONING'], 3);
-  expect(await store.health()).toMatchObject({ health: 'degraded' });
+  const { health, members } = await store.health();
+  expect(health).toBe('degraded');
+  expect(members.map(({ isServing }) => isServing)).toEqual([undefined, false, false]);
 });
 
 test('reports the store as lost at once when only one member of three survives', async () => {

@@ -172,8 +172,6 @@ export async function observeRestate(
   };
 }
 
-export const NO_LEADER = 'it has no leader';
-
 /**
  * Calls each partition as a client would, which makes it write a record. A partition whose log accepts no records is
  * not called, because the call would only time out and reveal nothing new.
@@ -191,7 +189,7 @@ async function observeAnswers(
   const asked = (found.partitions ?? []).map(async ({ partitionId, leader }) => {
     const answer: PartitionAnswer =
       leader === undefined && !led.has(partitionId)
-        ? { state: 'no', detail: NO_LEADER }
+        ? { state: 'no', reason: 'noLeader', detail: 'it has no leader' }
         : taking.has(partitionId)
           ? await cluster.answers(partitionId)
           : { state: 'no', detail: 'its log does not accept records' };

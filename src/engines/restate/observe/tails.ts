@@ -52,7 +52,7 @@ export async function findTail(
       const why =
         answer === undefined ? { detail: `sealed at ${lsn}${refused}` } : describeOpen(logId, lsn, answer);
       // If the admin API is unreachable, waiting longer would not help.
-      if (answer?.state === 'unknown' && answer !== REPLICAS_UNKNOWN && clock.now() > ourTurn)
+      if (answer?.state === 'unknown' && answer.reason !== 'replicasUnknown' && clock.now() > ourTurn)
         return { tail: { logId, tail: lsn, writable: false, ...why }, isFinal: true };
       if (state === 'sealed' && clock.now() > ourTurn) {
         ourTurn = clock.now() + LEADERS_TURN_MS;
@@ -98,15 +98,14 @@ async function extensionRefused({ cluster }: RestateDeps, logId: number): Promis
 }
 
 /** The query fails while any node is starting, so it is worth repeating. */
-const REPLICAS_UNKNOWN: PartitionAnswer = { state: 'unknown', detail: 'no node reports its replicas' };
-
 /**
  * A partition has the same id as its log. A partition without a leader is not called, because the call would wait for
  * one.
  */
 async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
   const replicas = await cluster.replicas();
-  if (replicas === undefined) return REPLICAS_UNKNOWN;
+  if (replicas === undefined)
+    return { state: 'unknown', reason: 'replicasUnknown', detail: 'no node reports its replicas' };
   if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))
     return { state: 'no', detail: 'it has no active leader' };
   return await cluster.answers(partitionId);

@@ -60,7 +60,7 @@ export class BuiltinStore extends NodeRegisters {
     const register = await this.#pastElections(() => this.get(NODES)).catch(() => undefined);
     const isReadable = register !== undefined;
     const voting = listMembers(await this.#statuses(), decodedOrUndefined(register, decodeNodes)?.nodes);
-    const isWhole = voting.every(({ state, detail }) => state === 'ok' && detail?.startsWith(MEMBER));
+    const isWhole = voting.every(({ state, isServing }) => state === 'ok' && isServing !== false);
     return { health: !isReadable ? 'lost' : isWhole ? 'ok' : 'degraded', members: voting };
   }
 
@@ -199,6 +199,7 @@ function toMember({ address, reply, failure }: Asked): MetaStoreHealth['members'
   const its = { id: address, endpoint: address };
   if (reply === undefined)
     return { ...its, state: 'unreachable', ...(failure !== undefined && { detail: failure }) };
+  if (reply.status !== MEMBER) return { ...its, state: 'ok', detail: reply.status, isServing: false };
   const leader = reply.leader > 0 ? `the leader is N${reply.leader}` : 'without a leader';
-  return { ...its, state: 'ok', detail: reply.status === MEMBER ? `${MEMBER}, ${leader}` : reply.status };
+  return { ...its, state: 'ok', detail: `${MEMBER}, ${leader}` };
 }

@@ -1,3 +1,4 @@
+import { canonicalJson } from '../../../core/canonical.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import {
   CHAINS,
@@ -8,7 +9,6 @@ import {
 } from '../../../core/restate/values.ts';
 import type { ExtendRequest, RestateCluster } from '../cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
-import { formatReplication } from '../format/flexbuffers.ts';
 import { outdatedStore } from '../observe/observeLogs.ts';
 
 /**
@@ -99,6 +99,6 @@ function isAsAsked({ nodeset, replication }: Loglet, request: ExtendRequest): bo
   const sorted = (ids: readonly number[]) => [...ids].sort((a, b) => a - b).join();
   return (
     sorted(nodeset) === sorted(request.nodeset) &&
-    formatReplication(replication) === formatReplication(request.replication)
+    canonicalJson(replication) === canonicalJson(request.replication)
   );
 }

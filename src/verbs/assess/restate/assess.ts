@@ -157,6 +157,9 @@ async function assessOnce(
       return last?.kind === 'other' ? { logId: asLogId(String(log.logId)), kind: last.name } : [];
     }),
     staleEpochs: findStaleEpochs(evidence),
+    leaderless: [...(evidence.answers ?? [])].flatMap(([id, { reason }]) =>
+      reason === 'noLeader' ? id : [],
+    ),
     snapshotRepository,
     outdated: await outdatedIn(deps.cluster, observation),
     problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],

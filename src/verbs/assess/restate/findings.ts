@@ -8,7 +8,6 @@ import { listed } from '../../../core/logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { describeNonVoters } from '../../../core/voters.ts';
-import { NO_LEADER } from '../../../engines/restate/observe/observe.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
 import { ARCHIVE_CHECKS } from './archive.ts';
 import { COPY_CHECKS } from './copyFindings.ts';
@@ -81,7 +80,7 @@ const CHECKS: Checks = {
     if (metaStore.health !== 'degraded') return undefined;
     const hidden = logServers.filter((server) => server.state === 'unreachable' && !isDown(server));
     const down = metaStore.members.filter(
-      (member) => !serves(metaStore, member) && hidden.every(({ node }) => node?.address !== member.endpoint),
+      (member) => !serves(member) && hidden.every(({ node }) => node?.address !== member.endpoint),
     );
     if (down.length === 0 && hidden.length > 0) return undefined;
     return {
@@ -94,7 +93,7 @@ const CHECKS: Checks = {
   METASTORE_FILLING: ({ metaStore }) => fillingFound(metaStore)[0],
 
   SERVER_WAITING: ({ logServers, metaStore }) => {
-    const serving = metaStore.members.filter((member) => serves(metaStore, member));
+    const serving = metaStore.members.filter(serves);
     return logServers
       .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
       .map(({ id }) => ({
@@ -184,13 +183,13 @@ const CHECKS: Checks = {
         };
       }),
 
-  PARTITION_UNUSABLE: ({ partitions, partitionCopies, logs, outdated, staleEpochs }) =>
+  PARTITION_UNUSABLE: ({ partitions, leaderless, partitionCopies, logs, outdated, staleEpochs }) =>
     partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
       // A log that accepts no records blocks its partition, and is reported as a separate finding.
       const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
       if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
       const head = { logId: log.logId };
-      if (detail === NO_LEADER && outdated === undefined)
+      if (leaderless.includes(id) && outdated === undefined)
         return {
           ...head,
           message: `Partition ${id} has no leader, so calls to it wait. The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, which ${replicas.length === 1 ? 'has' : 'have'} its state: start any node that is down, and read the logs of the others.`,
@@ -303,12 +302,8 @@ function registersIn(keys: readonly string[]): string[] {
   return epochs > 2 ? [...others, `the epochs of ${epochs} partitions`] : [...keys];
 }
 
-/** `MEMBER` is the status that Restate's metadata server reports. */
-function serves(
-  { kind }: RestateState['metaStore'],
-  { state, detail, isVoter }: RestateState['metaStore']['members'][number],
-): boolean {
-  return state === 'ok' && isVoter !== false && (kind === 'etcd' || detail?.startsWith('MEMBER') === true);
+function serves({ state, isServing, isVoter }: RestateState['metaStore']['members'][number]): boolean {
+  return state === 'ok' && isVoter !== false && isServing !== false;
 }
 
 /**

@@ -36,6 +36,8 @@ export interface RestateState
   readonly otherLoglets: readonly { readonly logId: AssessedLog['logId']; readonly kind: string }[];
   /** Partitions whose replicas have applied a later leader epoch than the store or the other nodes know. */
   readonly staleEpochs: readonly number[];
+  /** Partitions that were not called, because no node leads them. */
+  readonly leaderless: readonly number[];
 }
 
 /** `playbook` and `next` have no defaults here, because those in the catalogue apply to native clusters. */
