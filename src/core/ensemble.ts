@@ -3,6 +3,7 @@ import type { Descriptor } from './descriptor.ts';
 import { canHostSuccessor, ensembleOf, type Location, type SuccessorRule } from './durability.ts';
 import { PortError } from './errors.ts';
 import type { ServerId } from './ids.ts';
+import { isEnsemble, isHosted, type StoreKind } from './logletKinds.ts';
 import { listed } from './logNames.ts';
 
 /** The location of every ensemble. An ensemble spreads its own members over zones, so it belongs to none. */
@@ -69,7 +70,7 @@ export function isOnEnsemble(loglet: {
   readonly descriptor?: Descriptor;
   readonly segment?: Segment;
 }): boolean {
-  return (loglet.descriptor ?? loglet.segment)?.kind === 'zookeeper';
+  return isHosted(loglet.descriptor ?? loglet.segment);
 }
 
 /** Returns the rules for a successor on LogServers. A log's only rule is always one of them. */
@@ -81,7 +82,7 @@ export function logServerRules(rules: readonly SuccessorRule[]): readonly Succes
 interface Store {
   readonly serverId: ServerId;
   readonly location: Location;
-  readonly kind?: 'zookeeper';
+  readonly kind?: StoreKind;
 }
 
 /**
@@ -91,11 +92,11 @@ interface Store {
 export function canContinue(chain: Pick<Chain, 'segments' | 'nextRules'>, stores: readonly Store[]): boolean {
   const logServers = stores.filter(({ kind }) => kind === undefined);
   if (canHostSuccessor(chain.nextRules, logServers)) return true;
-  return chain.segments.at(-1)?.kind === 'zookeeper' && allowsEnsemble(chain.nextRules, stores);
+  return isHosted(chain.segments.at(-1)) && allowsEnsemble(chain.nextRules, stores);
 }
 
 /** Whether the rules allow a successor on an ensemble that is among these stores. */
 export function allowsEnsemble(rules: readonly SuccessorRule[], stores: readonly Store[]): boolean {
   const allowed = new Set(rules.map(ensembleOf));
-  return stores.some(({ serverId, kind }) => kind === 'zookeeper' && allowed.has(serverId));
+  return stores.some((store) => isEnsemble(store) && allowed.has(store.serverId));
 }

@@ -4,6 +4,7 @@ import type { Frozen } from './codec/common.ts';
 import type { Location } from './durability.ts';
 import type { Generation } from './generation.ts';
 import type { ClusterId, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';
+import type { StoreKind } from './logletKinds.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
 import type { RegisterLimit } from './registerSize.ts';
 
@@ -47,7 +48,7 @@ export interface ObservedServer {
   readonly location: Location;
   readonly configured: boolean;
   /** Absent for a LogServer. */
-  readonly kind?: 'zookeeper';
+  readonly kind?: StoreKind;
   readonly answer: ServerAnswer;
 }
 

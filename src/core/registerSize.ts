@@ -3,6 +3,7 @@ import { encodeRegister } from './codec/chain.ts';
 import { isPlainWithin, jsonBytes } from './codec/plainSize.ts';
 import { DrError, type Effect } from './errors.ts';
 import type { LogId } from './ids.ts';
+import { metaStoreTraits } from './metaStoreKinds.ts';
 
 /** The largest register that a MetaStore accepts. */
 export interface RegisterLimit {
@@ -61,9 +62,7 @@ export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effec
 
 /** The remedies that keep every entry. Trimming also makes room, but it deletes entries. */
 export function describeWaysForward({ of }: RegisterLimit): string {
-  if (of === 'zookeeper')
-    return 'To keep every entry, restart each ZooKeeper server with a higher `-Djute.maxbuffer` and set `metaStore.maxBufferBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into DIR`.';
-  return of === 'etcd'
-    ? 'To keep every entry, restart each etcd member with a higher `--max-request-bytes` and set `metaStore.maxRequestBytes` to the same value, or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into DIR`.'
-    : "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into URL`.";
+  return of === 'http'
+    ? "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into URL`."
+    : `To keep every entry, ${metaStoreTraits(of).limitAdvice}, or move to a \`file\` MetaStore with \`vlog-dr rebuild-metastore --into DIR\`.`;
 }

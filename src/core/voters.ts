@@ -1,6 +1,7 @@
 import type { MetaStoreHealth } from './codec/chain.ts';
 import { shellText } from './commandLine.ts';
 import { listed } from './logNames.ts';
+import { metaStoreTraits } from './metaStoreKinds.ts';
 
 type Member = MetaStoreHealth['members'][number];
 
@@ -32,16 +33,12 @@ export function describeNonVoters({
   if (nonVoters.length === 0) return undefined;
   const voters = listVoters(members);
   const working = voters.filter(({ state }) => state === 'ok');
-  const role = kind === 'zookeeper' ? ['an observer', 'observers'] : ['a learner', 'learners'];
+  const { nonVoter: role, promotionAdvice } = metaStoreTraits(kind);
   const who = `${names(nonVoters)} ${nonVoters.length === 1 ? `is ${role[0]}` : `are ${role[1]}`} without a vote.`;
   const needed = Math.floor(voters.length / 2) + 1;
   const margin = working.length === needed ? ', so the next failure stops the MetaStore' : '';
   const count = `Only ${names(voters)} ${voters.length === 1 ? 'votes' : 'vote'}${margin}.`;
-  const remedy =
-    kind === 'zookeeper'
-      ? 'Make each observer a participant in ZooKeeper, or remove it from the configuration.'
-      : describePromotion(nonVoters, working);
-  return `${who} ${count} ${remedy}`;
+  return `${who} ${count} ${promotionAdvice ?? describePromotion(nonVoters, working)}`;
 }
 
 function describePromotion(learners: readonly Member[], working: readonly Member[]): string {

@@ -29,9 +29,9 @@ function logServers({ logServers }: Config): Asked[] {
 }
 
 function metaStores({ metaStore, cluster, timeouts }: Config): Asked[] {
-  // ZooKeeper's client port does not report the time.
-  if (metaStore.kind === 'file' || metaStore.kind === 'zookeeper') return [];
   if (metaStore.kind === 'file-http') return [{ of: 'the MetaStore', url: metaStore.url }];
+  // Only an HTTP server reports its time.
+  if (metaStore.kind !== 'etcd') return [];
   const context = { clusterId: cluster.id, requestTimeoutMs: timeouts.requestMs };
   const { tls: certificates = {} } = etcdOptions(metaStore, context);
   return metaStore.endpoints.map((endpoint) => ({

@@ -1,4 +1,5 @@
 import { grouped } from '../core/compare.ts';
+import { isEnsemble } from '../core/logletKinds.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
@@ -138,7 +139,7 @@ const CHECKS: {
   zookeeper: (wanted, { assessment: { logServers } }) =>
     asWanted(
       wanted,
-      logServers.some(({ kind, state }) => kind === 'zookeeper' && state === 'ok'),
+      logServers.some((store) => isEnsemble(store) && store.state === 'ok'),
       'A ZooKeeper ensemble is in service.',
       'No ZooKeeper ensemble is in service.',
     ),

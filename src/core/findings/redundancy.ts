@@ -6,6 +6,7 @@ import { isOnEnsemble } from '../ensemble.ts';
 import type { Copy } from '../evidence.ts';
 import type { Position, ServerId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
+import { isEnsemble } from '../logletKinds.ts';
 import { type CloseRecord, toCloseRecord } from '../logletState.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
 import { liveCopies, liveMembers } from '../reconstruct/candidates.ts';
@@ -262,7 +263,7 @@ function candidates(
   const holders = new Set(of.live.map(({ serverId }) => serverId));
   return [...servers.values()].flatMap(({ server: { serverId, location, answer, configured }, state }) => {
     if (state !== 'ok' || answer.kind !== 'answered' || !configured) return [];
-    if (answer.status.kind === 'zookeeper') return [];
+    if (isEnsemble(answer.status)) return [];
     if (holders.has(serverId) || of.replace.has(serverId)) return [];
     const { storeId } = answer.status;
     const isMember = of.info.nodeset.some((member) => member.storeId === storeId);

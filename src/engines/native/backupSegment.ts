@@ -1,6 +1,7 @@
 import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
 import type { Chain, Entry } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
+import { LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import type { Loglet } from '../../log/loglets/loglet.ts';
 import { entryBytes } from '../../repository/native/data/format.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
@@ -69,8 +70,8 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   }
   const { used, gaps } = coverageOf([...there, ...added], wanted);
   const end = segment.end;
-  // A segment with a manifest is not compared again, so the manifest of a ZooKeeper loglet waits for the comparison.
-  const isCompared = compared.isComplete || segment.kind !== 'zookeeper';
+  // A segment with a manifest is not compared again, so the manifest waits for the comparison if entries can differ.
+  const isCompared = compared.isComplete || !LOGLET_TRAITS[segment.kind].mayReassignPositions;
   const whole = work.final && isCompared && gaps.length === 0 && end !== undefined;
   if (whole) {
     const held = { spans: [wanted], objects: used };

@@ -4,6 +4,7 @@ import { largest, smallest } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import { isEnsemble, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { type DisplacedEntries, findRolledBackTail } from '../../core/rollback.ts';
 import { tailAnswer } from '../../core/tail.ts';
@@ -57,8 +58,7 @@ export async function compareWithBackup(
   const stored = answers.map(({ localTail }) => localTail).reduce(largest);
   const span = { from, to: smallest(smallest(to, stored), end ?? to) };
   const { used } = coverageOf(live, span);
-  const isZooKeeper = segment.kind === 'zookeeper';
-  const isThorough = isZooKeeper && (depth !== 'newest' || span.to < to);
+  const isThorough = LOGLET_TRAITS[segment.kind].mayReassignPositions && (depth !== 'newest' || span.to < to);
   const chosen = isThorough ? (depth === 'all' ? live : used) : used.slice(-1);
   const compare = (object: DataObject) => compareObject(deps, { logId, segment, span }, object);
   const results = await TaskPool.each(chosen, OBJECTS_AT_A_TIME, compare);
@@ -128,7 +128,7 @@ export async function findDifferences(
     const isWanted = ({ logletId, kind }: Segment): boolean => {
       const held = backedUp.get(logletId);
       if (held === undefined || kind === 'archive') return false;
-      if (kind !== 'zookeeper') return depth === 'all' && !held.hasManifest;
+      if (!LOGLET_TRAITS[kind].mayReassignPositions) return depth === 'all' && !held.hasManifest;
       return depth === 'all' || !held.hasManifest || open.has(logletId);
     };
     return (backedUp.size === 0 ? [] : chain.segments)
@@ -146,7 +146,7 @@ export async function findDifferences(
 
 function listOpenOnEnsemble({ servers }: Observation): Set<LogletId> {
   const states = servers.flatMap(({ kind, answer }) =>
-    kind === 'zookeeper' && answer.kind === 'answered' ? answer.loglets : [],
+    isEnsemble({ kind }) && answer.kind === 'answered' ? answer.loglets : [],
   );
   return new Set(states.flatMap(({ close, descriptor }) => (close === undefined ? descriptor.logletId : [])));
 }

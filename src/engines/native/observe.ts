@@ -18,6 +18,7 @@ import type {
   ServerAnswer,
 } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
+import { isEnsemble, isHosted } from '../../core/logletKinds.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
 import type { InventoryItem } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -149,7 +150,7 @@ function universe(
   }
   const ensembles = new Set(cluster.ensemble ? [cluster.ensemble.serverId] : []);
   for (const answer of all.values())
-    if (answer.kind !== 'silent' && answer.status.kind === 'zookeeper') ensembles.add(answer.status.serverId);
+    if (answer.kind !== 'silent' && isEnsemble(answer.status)) ensembles.add(answer.status.serverId);
   // Copies of one loglet share their descriptor, and descriptors share a few distinct lists of servers.
   const descriptors = new Set<Descriptor>();
   for (const answer of all.values())
@@ -158,7 +159,7 @@ function universe(
   const lastUse = new Map<Descriptor['nodeset'], number>();
   let uses = 0;
   for (const { kind, sequencer, nodeset, lineage, stores } of descriptors) {
-    if (kind === 'zookeeper') ensembles.add(sequencer.serverId);
+    if (isHosted({ kind })) ensembles.add(sequencer.serverId);
     storeLists.add(stores);
     lastUse.set(nodeset, uses++);
     for (const entry of lineage) lastUse.set(entry.nodeset, uses++);

@@ -14,6 +14,7 @@ import {
   zoneOf,
 } from '../../core/durability.ts';
 import type { Incarnation, LogId, ServerId, StoreId } from '../../core/ids.ts';
+import type { StoreKind } from '../../core/logletKinds.ts';
 import type { Room } from '../../core/logletState.ts';
 
 /** A server that is reachable, admitted and not retired. */
@@ -24,7 +25,7 @@ export interface Candidate {
   readonly incarnation: Incarnation;
   readonly room?: Room;
   /** Absent for a LogServer. */
-  readonly kind?: 'zookeeper';
+  readonly kind?: StoreKind;
 }
 
 export interface NodesetOptions {

@@ -1,5 +1,6 @@
 import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
 import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { PlacedMember } from '../../core/placement/members.ts';
 import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
 import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin.ts';
@@ -119,7 +120,7 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
     ...made.survivors.flatMap(({ name, chosen, otherKeys }) =>
       chosen && otherKeys > 0
         ? [
-            `${otherKeys} keys of other applications in this ${made.engine === 'zookeeper' ? 'ensemble' : 'etcd'} are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
+            `${otherKeys} keys of other applications in this ${metaStoreTraits(made.engine).noun} are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
           ]
         : [],
     ),

@@ -1,6 +1,7 @@
 import type { z } from 'zod';
 import type { MemberConfig } from '../../config/members.ts';
 import { DrError } from '../../core/errors.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import {
   type MemberStatus,
   type MetaStoreAdmin,
@@ -54,7 +55,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
   const isolated = new StepResult(
     isolatedSchema.extend({ value: filling.schema }) as z.ZodType<{ value: T; clusterId: string }>,
   );
-  const product = engine === 'zookeeper' ? 'ZooKeeper' : 'etcd';
+  const { product, describeAddition, addedState } = metaStoreTraits(engine);
   const opened = stepResult(startedMemberSchema);
   const added = additions.map((member) => ({ member, started: stepResult(startedMemberSchema) }));
   const servingWith = ({ made }: Context, count: number) => [
@@ -87,10 +88,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
           name: `add ${member.name}`,
-          describe:
-            engine === 'zookeeper'
-              ? `Stop any old ZooKeeper on ${member.name} (${member.clientUrl}), move its data aside, and start it with the new data.`
-              : `Add ${member.name} (${member.clientUrl}) as a non-voting member until it has caught up. Any old etcd there is stopped, and its data is moved aside.`,
+          describe: describeAddition(`${member.name} (${member.clientUrl})`),
           run: async (context) => {
             const stage = context.reporter.stage(`add ${member.name}`);
             const to = {
@@ -99,7 +97,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
               through: servingWith(context, index),
             };
             const result = await context.admin.add(member, to);
-            stage.done(engine === 'zookeeper' ? 'started' : 'serves');
+            stage.done(addedState);
             return result;
           },
         }),

@@ -1,3 +1,4 @@
+import { isEnsemble } from '../../core/logletKinds.ts';
 import { logsText } from '../../core/logNames.ts';
 import { durationText, folded, listOf, momentText } from '../../core/text.ts';
 import { names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
@@ -46,7 +47,7 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
 
 function serversText({ logServers, findings }: Assessment): string[] {
   const isDegraded = findings.some(({ code }) => code === 'ENSEMBLE_DEGRADED');
-  const ensembles = logServers.filter(({ kind }) => kind === 'zookeeper');
+  const ensembles = logServers.filter(isEnsemble);
   return [
     ...statesText(
       'LogServers',

@@ -1,4 +1,5 @@
 import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
+import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { folded, listOf } from '../../core/text.ts';
 import { pictureText } from '../../plans/picture/text.ts';
 import { intervals, names } from '../../plans/text.ts';
@@ -85,8 +86,7 @@ function segmentsText({ segments, loss }: AssessedLog): string[] {
 function segmentText(segment: Segment, status: Status): string {
   const { index, start, end, state, nodeset, responders, laterCopies = [] } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
-  const allAnswer =
-    segment.kind === 'zookeeper' ? `${names(nodeset)} answers` : `all ${nodeset.length} answer`;
+  const allAnswer = isHosted(segment) ? `${names(nodeset)} answers` : `all ${nodeset.length} answer`;
   const copies =
     silent.length === 0
       ? allAnswer
@@ -101,7 +101,8 @@ function segmentText(segment: Segment, status: Status): string {
 }
 
 function layoutText({ kind, stripes, durability }: Segment): string {
-  if (kind === 'zookeeper') return 'on ZooKeeper';
+  const { host } = LOGLET_TRAITS[kind ?? 'native'];
+  if (host !== undefined) return `on ${host}`;
   const policy = durability ?? 'policy unknown';
   return stripes === undefined ? policy : `${stripes} ${stripes === 1 ? 'stripe' : 'stripes'}, ${policy}`;
 }
@@ -125,7 +126,7 @@ function marginText({ segments, unsealableAfterLossOf }: AssessedLog): string[] 
     ...unsealableAfterLossOf.servers,
     ...unsealableAfterLossOf.zones.map((zone) => `zone ${zone}`),
   ];
-  if (last.kind === 'zookeeper')
+  if (isHosted(last))
     return [`  The last segment becomes unsealable if ${names(last.nodeset)} loses its quorum.`];
   const margin = last.lossesUntilUnsealable;
   if (margin === null) return ['  No loss of servers can make the last segment unsealable.'];

@@ -5,6 +5,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { fatalText } from '../../core/placement/text.ts';
 import type { MetaStoreAdmin, StartedMember } from '../../engines/metastore/admin.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
@@ -200,7 +201,7 @@ function titleText({ start, engine, rebuild, serving, additions }: ForceNewClust
   const count = serving.length + additions.length;
   if (engine === 'file') return `restore the registers as generation ${generation}`;
   if (start === 'running') return `serving members: ${serving.length}; wanted: ${count}`;
-  return `create a new ${engine === 'zookeeper' ? 'ZooKeeper ensemble' : 'etcd cluster'} of ${count + 1} members, as generation ${generation}`;
+  return `create a new ${metaStoreTraits(engine).fullNoun} of ${count + 1} members, as generation ${generation}`;
 }
 
 function memberText({ name, clientUrl, state, old, detail, ended }: PlannedMember): string {
@@ -224,14 +225,9 @@ function survivorText(survivor: ForceNewClusterPlan['survivors'][number]): strin
 
 function choiceText({ engine, start, survivors, token }: ForceNewClusterPlan): string[] {
   if (start === 'running') return [];
-  const why =
-    engine === 'zookeeper'
-      ? 'restored under a much higher epoch, so that no old member can win an election against it'
-      : 'restored under a new token. With --force-new-cluster the cluster id would stay the same, old members could join, and revision numbers would be reused for different values';
+  const { isolation: why, noun } = metaStoreTraits(engine);
   if (start === 'empty')
-    return [
-      `No survivor can be restored, so an empty ${engine === 'zookeeper' ? 'ensemble' : 'etcd'} is filled from the loglets (${token}).`,
-    ];
+    return [`No survivor can be restored, so an empty ${noun} is filled from the loglets (${token}).`];
   const rivals = survivors.filter((one) => one.engine === engine && !one.chosen).length;
   const best =
     rivals === 0
@@ -278,7 +274,7 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
       movedTo === undefined
         ? []
         : [
-            `The old data of ${name} is kept in ${movedTo}; never start ${plan.engine === 'zookeeper' ? 'ZooKeeper' : 'etcd'} on it again.`,
+            `The old data of ${name} is kept in ${movedTo}; never start ${metaStoreTraits(plan.engine).product} on it again.`,
           ],
     ),
   ].join('\n');

@@ -3,6 +3,7 @@ import { type Options, usageError } from '../../cli/options.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/reconstruct/reconstruct.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
@@ -90,9 +91,10 @@ function wantedMembers(
   if (wanted === undefined) return members.length;
   if (kind === 'file') throw usageError('--grow-to applies only to etcd; a file MetaStore has no members.');
   const growTo = Number(wanted);
-  if (kind === 'zookeeper' && growTo !== members.length)
+  const { hasFixedSize, fullNoun } = metaStoreTraits(kind);
+  if (hasFixedSize && growTo !== members.length)
     throw usageError(
-      `A ZooKeeper ensemble keeps its configured ${members.length} members, so --grow-to cannot change their number.`,
+      `A ${fullNoun} keeps its configured ${members.length} members, so --grow-to cannot change their number.`,
     );
   if (growTo <= members.length) return growTo;
   throw usageError(

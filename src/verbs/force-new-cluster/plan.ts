@@ -1,6 +1,7 @@
 import { identityOf } from '../../core/chain.ts';
 import { encodeConsent, hasConsent, listGiven } from '../../core/consent.ts';
 import type { RecoveryId } from '../../core/ids.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { assessPlacement, type PlacedMember } from '../../core/placement/members.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
@@ -147,28 +148,20 @@ function findProblems(plan: Body): string[] {
     ...problemsOfMaking(plan, plan.given),
     ...plan.members
       .filter(({ old }) => old)
-      .map(plan.engine === 'zookeeper' ? oldZooKeeperMember : oldMember),
+      .map(({ name, clientUrl, clusterId = '?' }) =>
+        metaStoreTraits(plan.engine).describeOldMember(`${name} at ${clientUrl}`, clusterId),
+      ),
     ...missingMembers(plan),
-    ...abandonedZnodes(plan),
+    ...abandonedKeys(plan),
   ];
 }
 
-function abandonedZnodes({ engine, start, survivors }: Body): string[] {
-  if (engine !== 'zookeeper' || start !== 'empty') return [];
-  return survivors
-    .filter(({ otherKeys }) => otherKeys > 0)
-    .map(
-      ({ name, otherKeys }) =>
-        `${name} holds ${otherKeys} znodes outside the MetaStore's path. The new ensemble starts without them.`,
-    );
-}
-
-function oldMember({ name, clientUrl, clusterId = '?' }: ForceNewClusterPlan['members'][number]): string {
-  return `${name} at ${clientUrl} is an old member (etcd cluster ${clusterId}) that has come back. It cannot join, and the LogServers refuse its generation. Stop it: until then, clients that use it see an old chain.`;
-}
-
-function oldZooKeeperMember({ name, clientUrl }: ForceNewClusterPlan['members'][number]): string {
-  return `${name} at ${clientUrl} serves older data than the other members, and is not in their ensemble. Stop it, move its \`version-2\` directory aside, and start it with the \`server.N\` lines of the ensemble.`;
+function abandonedKeys({ engine, start, survivors }: Body): string[] {
+  const { describeAbandoned } = metaStoreTraits(engine);
+  if (describeAbandoned === undefined || start !== 'empty') return [];
+  return survivors.flatMap(({ name, otherKeys }) =>
+    otherKeys > 0 ? describeAbandoned(name, otherKeys) : [],
+  );
 }
 
 /**
@@ -178,8 +171,7 @@ function missingMembers({ engine, start, members, serving, additions }: Body): s
   if (start !== 'running') return [];
   const placed = new Set([...serving, ...additions].map(({ name }) => name));
   const silent = members.filter(({ state, name }) => state === 'silent' && !placed.has(name));
-  const replace =
-    engine === 'zookeeper' ? 'even if it has lost its data' : 'or replace it after `etcdctl member remove`';
+  const replace = metaStoreTraits(engine).replacementAdvice;
   return silent.map(
     ({ name, clientUrl }) =>
       `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, ${replace}.`,
@@ -193,8 +185,6 @@ function listAssumptions({ engine, rebuild, start, members }: Body): readonly st
     ...rebuild.assumptions,
     silent.length > 0 &&
       `The unreachable members (${silent.map(({ name }) => name).join(', ')}) are really down, and not merely unreachable from this machine. If a majority is still running, no recovery is needed.`,
-    engine === 'zookeeper'
-      ? 'No majority of members is started with its old data. A single old member receives the new data when it joins, but an old majority could serve old chains, although the LogServers refuse its generation.'
-      : 'You stop any member of the old etcd cluster that returns. The LogServers refuse its generation, but clients that do not know the new cluster would still read old chains from it.',
+    metaStoreTraits(engine).assumption,
   );
 }

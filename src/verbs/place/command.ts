@@ -5,6 +5,7 @@ import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isPortError } from '../../core/errors.ts';
 import { incarnation, type ServerId, storeId } from '../../core/ids.ts';
+import { isHosted } from '../../core/logletKinds.ts';
 import { byName, logsText } from '../../core/logNames.ts';
 import {
   byDomain,
@@ -172,7 +173,7 @@ function placeReport(input: PlaceInput): PlaceReport {
   const lost = new Set(universe.filter((server) => isLost(server, asked) === true).map(({ id }) => id));
   const isAsked = asked.length > 0;
   const fresh = newLoglet(policy, universe);
-  const onEnsemble = chains.filter(({ chain }) => lastSegment(chain).kind === 'zookeeper');
+  const onEnsemble = chains.filter(({ chain }) => isHosted(lastSegment(chain)));
   const placed = chains
     .filter((known) => !onEnsemble.includes(known))
     .map(({ chain, from }) => ({ chain, from, loglet: logletOf(chain, universe) }));

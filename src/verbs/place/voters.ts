@@ -2,6 +2,7 @@ import type { Config } from '../../config/config.ts';
 import { listZooKeeperMembers } from '../../config/zookeeperMetaStore.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { PlacedMember } from '../../core/placement/members.ts';
 import { listVoters } from '../../core/voters.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -23,7 +24,7 @@ interface Voters {
  */
 export async function findVoters(config: Config, metaStore: Pick<MetaStore, 'health'>): Promise<Voters> {
   const configured = listConfigured(config);
-  const isReplicated = config.metaStore.kind === 'etcd' || config.metaStore.kind === 'zookeeper';
+  const { isReplicated } = metaStoreTraits(config.metaStore.kind);
   const reported = (isReplicated && (await ignorePortError(() => metaStore.health()))) || { members: [] };
   const reportedAs = ({ id, endpoint }: ConfiguredMember) =>
     reported.members.find((one) => one.endpoint === endpoint) ??

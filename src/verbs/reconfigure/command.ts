@@ -5,6 +5,7 @@ import type { Segment } from '../../core/chain.ts';
 import { logletKindSchema } from '../../core/codec/common.ts';
 import { type Durability, describeDurability, parseDurability } from '../../core/durability.ts';
 import { LIMITS } from '../../core/limits.ts';
+import { isHosted } from '../../core/logletKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import type { PlanApp } from '../../plans/flow.ts';
@@ -46,7 +47,7 @@ function parseRequest(options: Options<'reconfigure'>): RequestedChange {
   const servers = options.servers('servers');
   const exclude = options.servers('exclude');
   const layout = parseLayout(options);
-  if (layout.kind === 'zookeeper' && (durability !== undefined || nodesetSize !== undefined))
+  if (isHosted(layout) && (durability !== undefined || nodesetSize !== undefined))
     throw usageError(
       '--durability and --nodeset-size do not apply to a ZooKeeper loglet, because the ensemble replicates it.',
     );

@@ -3,6 +3,7 @@ import { largest } from '../../core/compare.ts';
 import type { Durability } from '../../core/durability.ts';
 import { DrError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
 import { type LogId, logletId, type ServerId } from '../../core/ids.ts';
+import { isHosted } from '../../core/logletKinds.ts';
 import { listed } from '../../core/logNames.ts';
 import { assertRoom } from '../../core/registerSize.ts';
 import { findRolledBackTail } from '../../core/rollback.ts';
@@ -81,10 +82,9 @@ async function preview(
   try {
     // A policy change takes two reconfigurations: the first loglet allows the policy that the second one uses.
     // The same is true of a move to an ensemble that was configured after the last loglet was created.
-    const nextRules =
-      request.kind === 'zookeeper'
-        ? [...chain.nextRules, ...cluster.policy.nextRules]
-        : request.durability && rulesFor(cluster, request.durability);
+    const nextRules = isHosted(request)
+      ? [...chain.nextRules, ...cluster.policy.nextRules]
+      : request.durability && rulesFor(cluster, request.durability);
     const asked = nextRules === undefined ? chain : { ...chain, nextRules };
     return { successor: toPlacement(chooseSuccessor(ctx, asked, live, { request, effect: '' })) };
   } catch (error) {

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Segment } from '../../core/chain.ts';
 import { durabilitySchema, type Frozen, logletKindSchema, nodesetSchema } from '../../core/codec/common.ts';
+import { LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { names, nodesetText } from '../../plans/text.ts';
 
 /** The kind and the stores of a loglet, as plans and results show it. */
@@ -19,7 +20,7 @@ export function toPlacement(
   const { kind, nodeset, durability } = loglet;
   const stripes = loglet.sequencer?.stripes?.length;
   return {
-    ...((kind === 'striped' || kind === 'zookeeper') && { logletKind: kind }),
+    ...(kind !== 'native' && kind !== 'archive' && { logletKind: kind }),
     ...(stripes !== undefined && { stripes }),
     nodeset,
     durability,
@@ -28,8 +29,8 @@ export function toPlacement(
 
 /** Formats a placement to follow the word "on", such as `s1,s2,s3 (majority), in 4 stripes`. */
 export function placementText({ logletKind, stripes, nodeset, durability }: Placement): string {
-  if (logletKind === 'zookeeper')
-    return `the ZooKeeper ensemble ${names(nodeset.map(({ serverId }) => serverId))}`;
+  const { host } = LOGLET_TRAITS[logletKind ?? 'native'];
+  if (host !== undefined) return `the ${host} ensemble ${names(nodeset.map(({ serverId }) => serverId))}`;
   const where = nodesetText(nodeset, durability);
   return stripes === undefined ? where : `${where}, in ${stripes} ${stripes === 1 ? 'stripe' : 'stripes'}`;
 }

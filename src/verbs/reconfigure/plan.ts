@@ -12,6 +12,7 @@ import {
 } from '../../core/codec/common.ts';
 import { type NodesetMember, sameDurability } from '../../core/durability.ts';
 import type { ClusterId, ServerId } from '../../core/ids.ts';
+import { isHosted } from '../../core/logletKinds.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { listOf } from '../../core/text.ts';
@@ -88,7 +89,7 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
   const held = new Set(responders);
   const sealable = isSealQuorum(system, held);
   const wouldSettle = sealable ? [] : setsThatWouldSeal(system, held);
-  const durability = wish.kind === 'zookeeper' ? successor?.durability : wish.durability;
+  const durability = isHosted(wish) ? successor?.durability : wish.durability;
   const prepare =
     durability !== undefined && !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
   const problems = findProblems(state, sealable, wouldSettle);

@@ -1,6 +1,7 @@
 import { shellText } from '../../commandLine.ts';
 import { grouped, largest } from '../../compare.ts';
 import { listed } from '../../logNames.ts';
+import { metaStoreTraits } from '../../metaStoreKinds.ts';
 import type { MetaStoreStatus } from '../clusterState.ts';
 
 type Members = Pick<MetaStoreStatus, 'members'>;
@@ -21,7 +22,7 @@ export function findSplit({
     const names = listed(group.map((member) => `${member.id} (${member.endpoint})`));
     return `cluster ${id} has ${names}, at revision ${latestRevision(group)}`;
   });
-  const message = `The MetaStore's endpoints belong to ${clusters.length} different ${kind === 'zookeeper' ? 'ZooKeeper' : 'etcd'} clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, and vlog-dr writes to none of them. Decide which cluster is current. Then stop the members of the others, or remove their endpoints from every configuration.`;
+  const message = `The MetaStore's endpoints belong to ${clusters.length} different ${metaStoreTraits(kind).product} clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, and vlog-dr writes to none of them. Decide which cluster is current. Then stop the members of the others, or remove their endpoints from every configuration.`;
   return [{ code: 'METASTORE_SPLIT', message }];
 }
 

@@ -4,6 +4,7 @@ import { describeRule } from '../../durability.ts';
 import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../ensemble.ts';
 import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
+import { isHosted } from '../../logletKinds.ts';
 import { listed } from '../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import { replicaGroups } from '../../stripes.ts';
@@ -30,8 +31,7 @@ function adviseEnsemble(
 ): Partial<Finding> {
   if (register === undefined || last?.margin.sealable !== true) return {};
   const usable = [...servers.values()].flatMap(({ server, state }) => (state === 'ok' ? server : []));
-  const ensembles = usable.filter(({ kind }) => kind === 'zookeeper');
-  if (canContinue(register, usable) || !allowsEnsemble(register.nextRules, ensembles)) return {};
+  if (canContinue(register, usable) || !allowsEnsemble(register.nextRules, usable)) return {};
   return {
     next: nextCommand('reconfigure', logId, '--kind', 'zookeeper'),
     playbook: 'move-log',
@@ -154,7 +154,7 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
       state === 'ok' && kind === undefined && answer.kind === 'answered' && answer.status.room === undefined,
   ).length;
   return logs.flatMap(({ logId, register }): Finding[] => {
-    if (register === undefined || lastSegment(register).kind === 'zookeeper') return [];
+    if (register === undefined || isHosted(lastSegment(register))) return [];
     const { logletId, nodeset: all } = lastSegment(register);
     const groups = replicaGroups(all);
     const nodeset = groups.reduce((least, group) => (group.length < least.length ? group : least));
@@ -187,7 +187,7 @@ const logletUnsealable: Check = ({ logs, servers }) =>
     // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is missing.
     const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
     if (inRegister?.loss !== undefined) return [];
-    if (inRegister?.kind === 'zookeeper') return [unsealableOnEnsemble(logId, last, servers)];
+    if (isHosted(inRegister)) return [unsealableOnEnsemble(logId, last, servers)];
     return [
       {
         code: 'LOGLET_UNSEALABLE',

@@ -1,5 +1,6 @@
 import { nextCommand } from '../../commandLine.ts';
 import { listed } from '../../logNames.ts';
+import { metaStoreTraits } from '../../metaStoreKinds.ts';
 import { describeWaysForward, measureRegister } from '../../registerSize.ts';
 import { describeNonVoters, listVoters } from '../../voters.ts';
 import type { ClusterState } from '../clusterState.ts';
@@ -137,12 +138,13 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   const voters = listVoters(metaStore.members);
   const running = voters.filter(({ state }) => state === 'ok').map(({ id }) => id);
   const { length } = voters;
-  if (metaStore.kind === 'zookeeper' && running.length > 0 && 2 * running.length <= length)
+  const { mayElectEmptyMembers, fullNoun } = metaStoreTraits(metaStore.kind);
+  if (mayElectEmptyMembers && running.length > 0 && 2 * running.length <= length)
     return [
       {
         code: 'METASTORE_UNREACHABLE',
         next: nextCommand('force-new-cluster'),
-        message: `The ZooKeeper ensemble has no quorum: of its ${length} members, only ${listed(running)} ${running.length === 1 ? 'answers' : 'answer'}. If the others can be started with their data, start them, and nothing is lost. Do not start them empty, because they could overwrite the surviving data. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+        message: `The ${fullNoun} has no quorum: of its ${length} members, only ${listed(running)} ${running.length === 1 ? 'answers' : 'answer'}. If the others can be started with their data, start them, and nothing is lost. Do not start them empty, because they could overwrite the surviving data. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
       },
     ];
   const why = metaStore.problem === undefined ? '' : ` (${metaStore.problem})`;

@@ -3,6 +3,7 @@ import { describeDegraded, describeSplit } from '../../ensemble.ts';
 import { isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import { describeGeneration, type Generation } from '../../generation.ts';
 import type { ServerId } from '../../ids.ts';
+import { isEnsemble, storeTraits } from '../../logletKinds.ts';
 import type { DamagedRecord } from '../../logletState.ts';
 import { logsText } from '../../logNames.ts';
 import { storesNamed, storesRetired } from '../../membership.ts';
@@ -41,15 +42,7 @@ const serverUnadmitted: Check = ({ servers, observation }) =>
           message: `${empty}, but it was permanently retired and cannot join again under that name. Give the machine a new server id, or take ${serverId} out of the configuration.`,
         },
       ];
-    return [
-      {
-        ...finding,
-        message:
-          server.kind === 'zookeeper'
-            ? `${empty}, because it is new, was wiped, or has another path in the configuration. It holds no entries, and no log can use it until it is admitted.`
-            : `${empty}. The store has none of the data from the old disk, and refuses all requests until it is admitted.`,
-      },
-    ];
+    return [{ ...finding, message: empty + storeTraits(server).whyEmpty }];
   });
 
 const serverUnreachable: Check = (state) =>
@@ -61,20 +54,18 @@ const serverUnreachable: Check = (state) =>
     .map(({ server }) => ({
       code: 'SERVER_UNREACHABLE',
       serverIds: [server.serverId],
-      message: `${nameOf(server)} does not answer${detail(server)}. ${holds(state, server.serverId)}${server.kind === 'zookeeper' ? ENSEMBLE_ADVICE : ''}`,
+      message: `${nameOf(server)} does not answer${detail(server)}. ${holds(state, server.serverId)}${storeTraits(server).unreachableAdvice}`,
     }));
 
-const ENSEMBLE_ADVICE = ' Start a majority of its members with their existing data directories.';
-
-function nameOf({ serverId, kind }: ObservedServer): string {
-  return kind === 'zookeeper' ? `The ZooKeeper ensemble ${serverId}` : serverId;
+function nameOf(server: ObservedServer): string {
+  return storeTraits(server).describe(server.serverId);
 }
 
 /** Each side of a split would assign the same positions, so clients use neither. */
 const ensembleSplit: Check = ({ servers, ensembleMembers = [] }) => {
   const split = describeSplit(ensembleMembers);
   return [...servers.values()].flatMap(({ server }) => {
-    if (split === undefined || server.kind !== 'zookeeper' || !server.configured) return [];
+    if (split === undefined || !isEnsemble(server) || !server.configured) return [];
     const message = `${nameOf(server)} is split: ${split}. Each side would assign the same positions, so vlog-dr uses neither, and logs on the ensemble take no appends. Stop the servers that were started without the majority, and move their data directories aside. Start the majority with its data, and then the others with the ensemble's configuration. Entries that a client of an earlier release wrote to the stopped side are only in the directories that you moved.`;
     return [{ code: 'ENSEMBLE_SPLIT' as const, serverIds: [server.serverId], message }];
   });
@@ -84,7 +75,7 @@ const ensembleSplit: Check = ({ servers, ensembleMembers = [] }) => {
 const ensembleDegraded: Check = ({ servers, ensembleMembers = [] }) => {
   const degraded = describeDegraded(ensembleMembers);
   return [...servers.values()].flatMap(({ server, state }) => {
-    if (degraded === undefined || server.kind !== 'zookeeper' || state !== 'ok') return [];
+    if (degraded === undefined || !isEnsemble(server) || state !== 'ok') return [];
     const remedy = ensembleMembers.some(({ problem }) => problem !== undefined)
       ? 'Start or replace the failed members.'
       : 'Make each observer a participant, or remove it from the URL.';

@@ -9,6 +9,7 @@ import {
   greatestGeneration,
 } from '../../../core/generation.ts';
 import { type ClusterId, logletId, type Position, type ServerId, type StoreId } from '../../../core/ids.ts';
+import { isHosted } from '../../../core/logletKinds.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import { agreed, askAll, describeReplies } from '../../askAll.ts';
 import { LOGLET_KINDS } from '../../loglets/kinds.ts';
@@ -91,8 +92,8 @@ function layoutsFor(last: Segment, request: SuccessorRequest): Layout[] {
   if (last.kind === 'striped')
     return last.nodeset[0]?.stripe === undefined ? [striped(false)] : [striped(true), striped(false)];
   const isForLogServers = request.durability !== undefined || request.nodesetSize !== undefined;
-  return last.kind === 'zookeeper' && !isForLogServers
-    ? [{ kind: 'zookeeper' }, { kind: 'native' }]
+  return last.kind !== 'archive' && isHosted(last) && !isForLogServers
+    ? [{ kind: last.kind }, { kind: 'native' }]
     : [{ kind: 'native' }];
 }
 
