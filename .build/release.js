@@ -13,6 +13,9 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { writeBundles } from './bundle.js';
+import { collectLicenses } from './licenses.js';
+import { standalonePackages } from './standalone.js';
 
 /**
  * `npm run release` builds self-contained archives, Debian packages of the same files, bills of materials and
@@ -52,6 +55,10 @@ const { version, description } = JSON.parse(readFileSync(join(ROOT, 'package.jso
 rmSync(WORK, { recursive: true, force: true });
 for (const directory of [WORK, OUT]) mkdirSync(directory, { recursive: true });
 const program = npmPack('.').file;
+const BUNDLE = join(WORK, 'bundle');
+const packageDirectory = (path) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [];
+/** The directories of the bundled packages, as the lock file names them. */
+const bundled = [...new Set((await writeBundles(BUNDLE, standalonePackages)).flatMap(packageDirectory))];
 const made = (options['this-node'] ? [process.arch] : Object.keys(DEBIAN_NAMES)).flatMap(release);
 writeFileSync(join(OUT, 'SHA256SUMS'), made.map((file) => `${digestOf(file)}  ${basename(file)}\n`).join(''));
 console.log(made.join('\n'));
@@ -62,7 +69,15 @@ function release(arch) {
   const addons = [`@lmdb/lmdb-linux-${arch}`, '@node-rs/crc32', `@node-rs/crc32-linux-${arch}-gnu`];
   const installed = join(tree, 'lib', 'vlog-dr');
   unpack(program, installed);
+  const bundle = join(installed, 'dist', 'bundle');
+  rmSync(bundle, { recursive: true });
+  cpSync(BUNDLE, bundle, { recursive: true });
   for (const addon of addons) putPackage(addon, join(installed, 'node_modules', addon));
+  const licensed = [
+    ...bundled.map((directory) => join(ROOT, directory)),
+    ...addons.map((addon) => join(installed, 'node_modules', addon)),
+  ];
+  writeFileSync(join(bundle, 'LICENSES.txt'), collectLicenses(licensed));
   // Remove the lmdb builds for other Node versions and other C libraries.
   const lmdb = join(installed, 'node_modules', addons[0]);
   for (const file of readdirSync(lmdb)) if (/musl|abi/.test(file)) rmSync(join(lmdb, file));
@@ -154,12 +169,8 @@ function debianPackage(tree, architecture) {
 /** Lists the bundled packages, the native addons and Node. Packages that are used only for the build are omitted. */
 function billOfMaterials(addons) {
   const bill = JSON.parse(run('npm', ['sbom', '--sbom-format=cyclonedx', '--sbom-type=application']));
-  const modules = Object.values(
-    JSON.parse(readFileSync(join(ROOT, 'dist/bundle/contents.json'), 'utf8')),
-  ).flat();
-  const directories = modules.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []);
   const isIn = new Set(
-    [...directories, ...addons.map((name) => `node_modules/${name}`)].map((path) => {
+    [...bundled, ...addons.map((name) => `node_modules/${name}`)].map((path) => {
       const name = path.split('node_modules/').at(-1);
       return `${name}@${lock[path].version}`;
     }),

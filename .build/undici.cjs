@@ -1,6 +1,6 @@
-// The bundler replaces undici with this subset, which has only the parts that vlog-dr uses. Loading all of undici
-// (fetch, caches, mocks, WebSockets) takes longer than the shortest commands. The lock file fixes the undici version at
-// build time.
+// The bundler replaces undici with this subset, which has only the parts that vlog-dr uses. Loading all of
+// undici (fetch, caches, mocks, WebSockets) takes longer than the shortest commands. These paths are internal
+// to undici, so package.json accepts only its patch releases.
 const Agent = require('undici/lib/dispatcher/agent.js');
 const Dispatcher = require('undici/lib/dispatcher/dispatcher.js');
 const api = require('undici/lib/api');

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import Module, { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
@@ -58,9 +58,17 @@ function load(file, command) {
   const cachedData = kept && attempt(() => undamaged(readFileSync(kept)));
   const script = new Script(program, { filename: file, cachedData });
   if (kept && script.cachedDataRejected !== false) keepOnce(script, kept);
+  // From Node 22, the compiled code of the libraries can be cached too.
+  if (kept) attempt(() => Module.enableCompileCache?.(join(dirname(kept), '../libraries')));
   const module = { exports: {} };
-  script.runInThisContext()(module, module.exports, createRequire(file), file);
+  script.runInThisContext()(module, module.exports, createRequire(file), file, esModules());
   return module.exports;
+}
+
+/** Imports packages for the bundle, because a script that was loaded from cached code cannot use `import()`. */
+function esModules() {
+  const loaded = new Map();
+  return { loaded, load: async (name) => loaded.set(name, await import(name)).get(name) };
 }
 
 /**

@@ -20,8 +20,8 @@ const WITHOUT_DOCUMENT = ['serve logserver', 'serve metastore', 'schema', 'compl
 const AS_THEIR_PLAN = ['apply', 'runs resume'];
 
 /**
- * Lists the bundled modules that a command ran. V8 coverage counts the calls of each function, and each module is a
- * function.
+ * Lists the modules that a command ran. V8 coverage names each library file, and counts the calls of each
+ * function in the bundle, where a module is a function.
  */
 async function modulesRun(...args: string[]): Promise<string[]> {
   const coverage = await mkdtemp(join(dir, 'coverage-'));
@@ -30,11 +30,13 @@ async function modulesRun(...args: string[]): Promise<string[]> {
   const [file = ''] = await readdir(coverage);
   const { result } = JSON.parse(await readFile(join(coverage, file), 'utf8')) as Coverage;
   const functions = result.filter(({ url }) => url.endsWith('main.cjs')).flatMap((one) => one.functions);
+  const libraries = result.map(({ url }) => /node_modules\/.*/.exec(url)?.[0] ?? '');
   return functions
     .filter(
       ({ functionName, ranges }) => /^(src|node_modules)\//.test(functionName) && ranges[0]?.count !== 0,
     )
-    .map(({ functionName }) => functionName);
+    .map(({ functionName }) => functionName)
+    .concat(libraries);
 }
 
 interface Coverage {

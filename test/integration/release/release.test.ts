@@ -89,3 +89,17 @@ test.runIf(canPackage)(
     expect(names).not.toContain('vitest');
   },
 );
+
+test.runIf(canPackage)('every component in the bill of materials has its licence text', async () => {
+  const bill = JSON.parse(await readFile(named('.cdx.json'), 'utf8'));
+  const extract = ['-xzOf', named('.tar.gz'), '--wildcards', '*/dist/bundle/LICENSES.txt'];
+  const { stdout } = await run('tar', extract, { maxBuffer: 2 ** 24 });
+  const sections = stdout.split(`\n\n${'-'.repeat(80)}\n\n`).map((section) => {
+    const [titles = '', ...text] = section.split('\n\n');
+    return { titles: `\n${titles}`, text: text.join('\n\n') };
+  });
+  const hasText = ({ name, version }: { name: string; version: string }) =>
+    sections.some(({ titles, text }) => titles.includes(`\n${name} ${version} (`) && text.length > 400);
+  expect(bill.components.filter((one: never) => !hasText(one))).toMatchObject([{ name: 'node' }]);
+  expect(stdout).toContain('The OpenLDAP Public License');
+});

@@ -1,0 +1,70 @@
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+
+const ROOT = fileURLToPath(new URL('..', import.meta.url));
+
+/**
+ * Maps each large, rarely used SDK to its own file. The SDKs are kept out of the main bundle, because every
+ * command reads all of that bundle. An SDK's file is read when the module that imports it first runs.
+ */
+const SDKS = {
+  '@azure/identity': 'azure-identity.cjs',
+  '@azure/storage-blob': 'azure-blob.cjs',
+  '@google-cloud/storage': 'google-storage.cjs',
+  '@kubernetes/client-node': 'kubernetes.cjs',
+  'node-zookeeper-client': 'zookeeper.cjs',
+};
+
+/** Maps a package to the file that is bundled in its place. */
+const REPLACED = {
+  'node-gyp-build-optional-packages': '.build/lmdbAddon.js',
+  // This package uses `eval` on a module variable. Its CommonJS build keeps its own scope in the bundle, so
+  // the variable is not renamed.
+  'ordered-binary': 'node_modules/ordered-binary/dist/index.cjs',
+};
+
+const anyOf = (table) => new RegExp(`^(${Object.keys(table).join('|')})$`);
+
+const bundledPackages = {
+  name: 'bundled-packages',
+  setup({ onResolve, onLoad }) {
+    // This package loads a native addon relative to its own directory, so it cannot be bundled.
+    onResolve({ filter: /^@node-rs\/crc32$/ }, ({ path }) => ({ path, external: true }));
+    onResolve({ filter: anyOf(REPLACED) }, ({ path }) => ({ path: join(ROOT, REPLACED[path]) }));
+    onResolve({ filter: anyOf(SDKS) }, ({ path }) => ({ path, namespace: 'sdk' }));
+    // An external `import` would be moved to the top of an ES module. A `require` runs only when reached.
+    onLoad({ filter: /./, namespace: 'sdk' }, ({ path }) => ({
+      contents: `module.exports = require('./${SDKS[path]}');`,
+    }));
+    onResolve({ filter: /./, namespace: 'sdk' }, ({ path }) => ({ path, external: true }));
+  },
+};
+
+/** The build of the standalone archives. It bundles every library except the native addons. */
+export const standalonePackages = {
+  sourcemap: false,
+  forLibrary: { plugins: [bundledPackages] },
+  forProgram: () => ({ plugins: [bundledPackages] }),
+  writeSdks: (outdir) => Promise.all(Object.keys(SDKS).map((name) => writeSdk(name, outdir))),
+};
+
+function writeSdk(name, outdir) {
+  return build({
+    stdin: { contents: `export * from '${name}';`, resolveDir: ROOT },
+    absWorkingDir: ROOT,
+    outfile: join(outdir, SDKS[name]),
+    bundle: true,
+    platform: 'node',
+    target: 'node20.18',
+    format: 'cjs',
+    conditions: ['node'],
+    define: { 'import.meta.url': 'bundledUrl' },
+    banner: { js: "'use strict';\nconst bundledUrl = require('node:url').pathToFileURL(__filename).href;" },
+    minifyWhitespace: true,
+    minifySyntax: true,
+    legalComments: 'none',
+    logLevel: 'warning',
+    metafile: true,
+  });
+}
