@@ -76,6 +76,7 @@ describe('seeds that once failed', () => {
     ['mixed', 1795],
     ['mixed', 2541],
     ['mixed', 3238],
+    ['mixed', 11605],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

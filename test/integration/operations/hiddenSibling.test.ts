@@ -108,6 +108,21 @@ describe('a log that was continued from an old copy of the MetaStore', () => {
     expect((await planned(operations, { into })).logs[0]?.verdict).toBe('proven');
   });
 
+  it('cannot hide the snapshots of the other side by raising its version with a trim', async () => {
+    await start({ snapshots: 'required' });
+    await moveTo('s1 s2 s3');
+    const copy = await moveUnseen();
+    for (const id of ids('s3 s4 s5 s6')) cluster.server(id).wipe();
+    setDown('');
+    await expect(moveTo('s1 s2 s7', copy)).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
+    await cluster.client({ metaStore: copy }).trim(1n);
+    await expect(moveTo('s1 s2 s7', copy)).rejects.toMatchObject({ code: 'E_CONTRADICTION' });
+    expect(await rebuildPlan()).toMatchObject({
+      verdict: 'unproven',
+      loss: { possiblyLost: [{ from: 2n }] },
+    });
+  });
+
   it('is not reconfigured by a client that reaches a server of the other side', async () => {
     await start();
     const copy = await moveUnseen();

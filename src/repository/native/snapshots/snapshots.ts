@@ -74,7 +74,7 @@ export class Snapshots {
    * Nothing was written at this version if it throws one of these errors:
    *
    *   - `E_FENCED`: a recovery closed the generation.
-   *   - `E_CONTRADICTION`: a different chain has that version.
+   *   - `E_CONTRADICTION`: a different chain has that version, or the stored snapshots are of another branch.
    *   - `E_SNAPSHOT_GAP`: a lower version is missing, and `lower` does not supply it.
    */
   ensureSnapshot(chain: Chain, options: EnsureOptions = {}): Promise<Ensured> {

@@ -15,6 +15,7 @@ import {
   type SnapshotDocument,
   type SnapshotRef,
 } from './format.ts';
+import { assertSameHistory } from './history.ts';
 import {
   badSnapshot,
   contradiction,
@@ -37,6 +38,8 @@ import { type Previous, prepareSnapshot, restoreParts } from './writeParts.ts';
  *
  * A recovery that occupies the version after the newest one (or the opening) therefore stops every slower writer. The
  * writer cannot get past that key, whichever version it meant to write.
+ *
+ * Each snapshot must also continue the previous one, so the newest snapshot accounts for the whole generation.
  */
 export interface EnsureOptions {
   /** Returns an earlier value of the register from the same generation, if it is still available. */
@@ -127,7 +130,10 @@ async function findBase(
   const all = await documentRefs(writer, chain.logId);
   const own = all.filter((ref) => sameGeneration(ref.generation, chain.generation) && ref.version > 0);
   const newest = own.at(-1);
-  if (newest !== undefined && newest.version >= chain.version) return 'superseded';
+  if (newest !== undefined && newest.version >= chain.version) {
+    assertSameHistory(writer, chain, await findLastSnapshot(writer, own));
+    return 'superseded';
+  }
   const next = newest === undefined ? chain.generationStart : newest.version + 1;
   if (newest === undefined) await openGeneration(writer, chain);
   else await assertNotFenced(writer, newest);
@@ -160,6 +166,8 @@ async function addLower(
   const gaps: number[] = [];
   let last = previous;
   for (let version = next; version < chain.version; version += 1) {
+    // A gap from another branch would take a version that the stored branch still needs.
+    assertSameHistory(writer, chain, last);
     const lower = await lowerChain(chain, version, options);
     if (lower === undefined) last = (await addGap(writer, refOf(chain, version))) ?? last;
     else last = (await addSnapshot(writer, lower, { previous: last, options })).document;
@@ -194,6 +202,7 @@ async function addSnapshot(
   chain: Chain,
   { previous, options }: { previous: Previous | undefined; options: EnsureOptions },
 ): Promise<Pick<Ensured, 'outcome' | 'sizeBytes'> & { readonly document: SnapshotDocument }> {
+  assertSameHistory(writer, chain, previous);
   const ref = refOf(chain, chain.version);
   const { document, bytes, sizeBytes } = await prepareSnapshot(writer, chain, previous);
   const there = await putDocument(writer, document, bytes);
