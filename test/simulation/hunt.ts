@@ -1,28 +1,29 @@
-import { runShare } from './worker.ts';
+import { runShare, type Share } from './worker.ts';
 
 /**
- * Counts the seeds that run until a deliberate bug is detected. `mutants.ts` runs this file in a mutated copy of the
- * sources. The arguments are the profiles, the number of seeds and the first seed.
+ * Runs seeds until a checker reports a violation, and prints it as JSON. `mutants.ts` runs this file in a mutated bundle
+ * of the sources. The only argument is a JSON list of searches, which are run in order.
  */
-const [profiles = 'calm', seeds = '400', start = '1'] = process.argv.slice(2);
+export type Search = Pick<Share, 'profiles' | 'start' | 'seeds'>;
 
-let ran = 0;
-await runShare(
-  {
-    profiles: profiles.split(','),
-    start: Number(start),
-    seeds: Number(seeds),
-    offset: 0,
-    stride: 1,
-    off: [],
-  },
-  (run) => {
-    ran += 1;
-    const [found] = run.violations;
-    if (found === undefined) return true;
-    process.stdout.write(JSON.stringify({ seeds: ran, profile: run.profile, seed: run.seed, ...found }));
-    return false;
-  },
-);
+export interface Violated {
+  /** The number of seeds that ran, including this one. */
+  readonly seeds: number;
+  readonly profile: string;
+  readonly seed: number;
+  readonly invariant: string;
+  readonly message: string;
+}
+
+let seeds = 0;
+let found: Violated | undefined;
+for (const search of JSON.parse(process.argv[2] ?? '[]') as Search[]) {
+  await runShare({ ...search, offset: 0, stride: 1, off: [] }, ({ profile, seed, violations: [first] }) => {
+    seeds += 1;
+    found = first && { seeds, profile, seed, ...first };
+    return found === undefined;
+  });
+  if (found !== undefined) break;
+}
 // A mutated run may leave a sleeping task that nothing will ever wake.
-process.exit(0);
+process.stdout.write(found === undefined ? '' : JSON.stringify(found), () => process.exit(0));

@@ -1,117 +1,123 @@
 import { execFile } from 'node:child_process';
-import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, relative } from 'node:path';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
+import { join, resolve } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import Table from 'cli-table3';
+import { build } from 'esbuild';
+import { TaskPool } from '../../src/system/concurrency.ts';
+import type { Search, Violated } from './hunt.ts';
 import type { Mutation } from './mutation.ts';
 import { MUTATIONS } from './mutations.ts';
-import { mutated, readSources } from './places.ts';
+import { mutated, readSources, type Sources } from './places.ts';
 
 /**
- * `npm run simulate:mutants -- [--seeds N] [--only TEXT]` introduces each deliberate bug into a copy of the compiled
- * sources, and counts the seeds until a checker detects it. Run it from the project root.
+ * `npm run simulate:mutants -- [--seeds N] [--only TEXT] [--workers N] [--update]` introduces each deliberate bug into a
+ * bundle of the simulation, and fails unless a checker detects it. Run it from the project root.
+ *
+ * The seed that caught a bug before is tried first. If it no longer does, up to N seeds are searched, and `--update`
+ * records the new one.
  */
-const run = promisify(execFile);
 const HOME = join('.cache', `mutants-${process.pid}`);
-const OPTIONS =
-  '--ignoreConfig --noCheck --target es2023 --module nodenext --rewriteRelativeImportExtensions'.split(' ');
-const TSC = join('node_modules', 'typescript', 'bin', 'tsc');
+const KNOWN_SEEDS = join('test', 'simulation', 'killingSeeds.json');
 
 const { values } = parseArgs({
   options: {
-    seeds: { type: 'string', default: '600' },
+    seeds: { type: 'string', default: '2000' },
     only: { type: 'string', default: '' },
     from: { type: 'string', default: '0' },
-    json: { type: 'boolean', default: false },
+    workers: { type: 'string', default: String(availableParallelism()) },
+    update: { type: 'boolean', default: false },
   },
 });
 
-interface Caught {
-  readonly name: string;
-  readonly seeds?: number;
-  readonly profile?: string;
-  readonly seed?: number;
-  readonly invariant?: string;
+type Seed = Pick<Violated, 'profile' | 'seed'>;
+
+const sources = await readSources(resolve());
+const known = JSON.parse(await readFile(KNOWN_SEEDS, 'utf8')) as Record<string, Seed | undefined>;
+
+function toSearch({ profile, seed }: Seed): Search {
+  return { profiles: [profile], start: seed, seeds: 1 };
 }
 
-async function writeMutant(mutation: Mutation, dir: string): Promise<string[]> {
-  const copy = join(HOME, 'src-copy');
-  const changed = [...mutated(await readSources(copy), mutation)];
-  const written = changed.map(async ([file, text]) => {
-    const path = join(dir, relative(copy, file));
-    await mkdir(dirname(path), { recursive: true });
-    await writeFile(path, text);
-    return path;
+/** Bundles the simulation with the changed files, and runs the searches in a process of their own. */
+async function hunt(
+  id: string,
+  changed: Sources,
+  searches: readonly Search[],
+): Promise<Violated | undefined> {
+  const outfile = join(HOME, `${id}.mjs`);
+  await build({
+    entryPoints: [join('test', 'simulation', 'hunt.ts')],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
+    logLevel: 'error',
+    plugins: [
+      {
+        name: 'mutation',
+        setup(bundler) {
+          for (const [file, contents] of changed) {
+            const filter = new RegExp(`^${file.replace(/[^\w/]/g, '\\$&')}$`);
+            bundler.onLoad({ filter }, () => ({ contents, loader: 'ts' }));
+          }
+        },
+      },
+    ],
   });
-  return Promise.all(written);
+  const { stdout } = await promisify(execFile)(process.execPath, [outfile, JSON.stringify(searches)]);
+  await rm(outfile);
+  return stdout === '' ? undefined : (JSON.parse(stdout) as Violated);
 }
 
-async function hunt(mutation: Mutation, number: number): Promise<Caught> {
-  const place = join(HOME, `m${number}`);
-  const source = join(HOME, 'sources', `m${number}`);
-  const paths = await writeMutant(mutation, source);
-  await cp(join(HOME, 'base'), place, { recursive: true });
-  await run(process.execPath, [
-    TSC,
-    ...OPTIONS,
-    '--noResolve',
-    '--rootDir',
-    source,
-    '--outDir',
-    place,
-    ...paths,
+async function catchMutant(mutation: Mutation): Promise<{ name: string; caught: Violated | undefined }> {
+  const { name, profiles } = mutation;
+  const before = known[name];
+  const caught = await hunt(String(MUTATIONS.indexOf(mutation)), mutated(sources, mutation), [
+    ...(before === undefined ? [] : [toSearch(before)]),
+    { profiles, start: 1, seeds: Number(values.seeds) },
   ]);
-  const program = join(place, 'test', 'simulation', 'hunt.js');
-  const { stdout } = await run(process.execPath, [program, mutation.profiles.join(), values.seeds]);
-  await rm(place, { recursive: true });
-  if (stdout !== '') await mustBeSound(JSON.parse(stdout) as { profile: string; seed: number });
-  return { name: mutation.name, ...(stdout === '' ? {} : (JSON.parse(stdout) as object)) };
+  console.error(`${name}: ${caught ? `${caught.profile} ${caught.seed}, after ${caught.seeds}` : 'MISSED'}`);
+  return { name, caught };
 }
 
-/**
- * The seed that fails in a mutant must pass without the mutation. Otherwise the bug is in the product or in a checker.
- */
-async function mustBeSound({ profile, seed }: { profile: string; seed: number }): Promise<void> {
-  const program = join(HOME, 'base', 'test', 'simulation', 'hunt.js');
-  const { stdout } = await run(process.execPath, [program, profile, '1', String(seed)]);
-  if (stdout !== '') throw new Error(`${profile} ${seed} fails without any mutation: ${stdout}`);
+/** A seed that fails in a mutant must pass without the mutation. Otherwise the bug is in the product or in a checker. */
+async function assertSound(seeds: readonly Seed[]): Promise<void> {
+  const distinct = new Map(seeds.map((one) => [`${one.profile} ${one.seed}`, toSearch(one)]));
+  const found = await hunt('unchanged', new Map(), [...distinct.values()]);
+  if (found !== undefined)
+    throw new Error(`${found.profile} ${found.seed} fails without any mutation: ${found.message}`);
+}
+
+async function saveSeeds(caught: ReadonlyMap<string, Seed>): Promise<void> {
+  const lines = MUTATIONS.flatMap(({ name }) => {
+    const one = caught.get(name) ?? known[name];
+    return one ? `  ${JSON.stringify(name)}: { "profile": "${one.profile}", "seed": ${one.seed} }` : [];
+  });
+  await writeFile(KNOWN_SEEDS, `{\n${lines.join(',\n')}\n}\n`);
 }
 
 async function main(): Promise<number> {
-  await rm(HOME, { recursive: true, force: true });
-  // The sources are copied so that an edit during the run cannot mix two versions.
-  await cp('src', join(HOME, 'src-copy', 'src'), { recursive: true });
-  await cp('test', join(HOME, 'src-copy', 'test'), { recursive: true });
-  await run(process.execPath, [
-    TSC,
-    ...OPTIONS,
-    '--rootDir',
-    join(HOME, 'src-copy'),
-    '--outDir',
-    join(HOME, 'base'),
-    join(HOME, 'src-copy', 'test/simulation/hunt.ts'),
-  ]);
+  const chosen = MUTATIONS.slice(Number(values.from)).filter(({ name }) => name.includes(values.only));
+  if (chosen.length === 0) throw new Error('No deliberate bug matches --only and --from.');
+  const results = await TaskPool.each(chosen, Number(values.workers), catchMutant);
+  const caught = new Map(results.flatMap(({ name, caught }) => (caught ? [[name, caught] as const] : [])));
+  await assertSound([...caught.values()]);
   const table = new Table({
     head: ['deliberate bug', 'seeds', 'seen in', 'by'],
-    style: { head: [], border: [] },
+    style: { head: [], border: [], compact: true },
   });
-  const missed: string[] = [];
-  for (const [number, mutation] of MUTATIONS.entries()) {
-    if (number < Number(values.from) || !mutation.name.includes(values.only)) continue;
-    const caught = await hunt(mutation, number);
-    if (caught.seeds === undefined) missed.push(mutation.name);
-    table.push([
-      caught.name,
-      caught.seeds ?? `not in ${values.seeds}`,
-      `${caught.profile ?? ''} ${caught.seed ?? ''}`,
-      caught.invariant ?? '',
-    ]);
-    console.error(
-      `${caught.name}: ${caught.seeds ?? 'MISSED'} ${caught.profile ?? ''} ${caught.seed ?? ''} ${caught.invariant ?? ''}`,
+  for (const { name, caught: one } of results)
+    table.push(
+      one ? [name, one.seeds, `${one.profile} ${one.seed}`, one.invariant] : [name, 'MISSED', '', ''],
     );
-  }
-  console.log(table.toString());
-  return missed.length === 0 ? 0 : 1;
+  console.log(`${table}\n${caught.size} of ${results.length} deliberate bugs were caught.`);
+  if (values.update) await saveSeeds(caught);
+  else if ([...caught].some(([name, { seeds }]) => seeds > 1 || known[name] === undefined))
+    console.log('Some bugs needed a search. Run this again with --update to record their seeds.');
+  return caught.size === results.length ? 0 : 1;
 }
 
 try {
