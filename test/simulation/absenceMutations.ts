@@ -38,6 +38,11 @@ export const ABSENCE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: 'reliesOnRepository = true;', instead: 'reliesOnRepository = false;' }],
   },
   {
+    name: 'let the snapshots of a restored register overtake those of another branch',
+    profiles: ['mixed'],
+    edits: [{ code: 'if (tip === undefined || descendsFrom(later, tip)) return;', instead: 'return;' }],
+  },
+  {
     name: 'take an open loglet for the last one after an accepted loss, without saying so',
     profiles: ['mixed'],
     edits: [{ code: '...noUnseenConsent(included),', instead: '' }],

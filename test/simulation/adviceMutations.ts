@@ -1,6 +1,6 @@
 import type { Mutation } from './mutation.ts';
 
-/** Rules that overlook a rollback of the stores, or whose advice leads nowhere. Each of them was once in a release. */
+/** Rules that overlook a rollback or a split of the stores, or that lead nowhere. Each of them was once in a release. */
 export const ADVICE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'overlook a tail that is below the backup',
@@ -57,5 +57,20 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
         instead: 'inService: context.inService',
       },
     ],
+  },
+  {
+    name: 'use both sides of a split ensemble',
+    profiles: ['mixed'],
+    edits: [{ code: "[inMode('standalone'), inMode('leader')];", instead: '[[], []];' }],
+  },
+  {
+    name: 'leave a split ensemble out of the assessment',
+    profiles: ['mixed'],
+    edits: [{ code: 'ensembleSplit, ensembleDegraded,', instead: 'ensembleDegraded,' }],
+  },
+  {
+    name: 'trim away the segment that stops an old client before it seals',
+    profiles: ['mixed'],
+    edits: [{ code: '(at >= lineageStart && nodeset[0]?.stripe !== undefined)', instead: 'false' }],
   },
 ];

@@ -30,6 +30,7 @@ export async function endWithDisaster(cluster: MixedCluster): Promise<void> {
   const { findings } = await assess(operator.ops);
   if (findings.some(({ severity, code }) => severity !== 'info' && !HARMLESS.has(code))) return;
   world.operatorNames.add('ending');
+  if (operator.last().kind === 'zookeeper' && world.rng('split').chance(0.5)) await splitEnsemble(operator);
   await rng.pick([restoreOlderCopy, restoreOlderCopy, loseLastLoglet, retireUnderStripes])(operator);
 }
 
@@ -102,6 +103,30 @@ class Operator {
       `${backedUp} hold ${read}; the next is ${next}`,
     );
   }
+}
+
+/** A member of the ensemble is restarted without its peers, and a client appends on each side before it rejoins. */
+async function splitEnsemble(operator: Operator): Promise<void> {
+  const { cluster, ops } = operator;
+  const { ensemble } = cluster.world;
+  if (ensemble === undefined) return;
+  const mode = cluster.rng.pick(['standalone', 'leader'] as const);
+  cluster.tell(`a member of the ensemble restarts as ${mode}`);
+  const before = cluster.entries.length;
+  const moveToMajority = ensemble.split(mode);
+  await cluster.append(2);
+  moveToMajority();
+  await cluster.append(2);
+  const positions = cluster.entries.slice(before).map(({ position }) => position);
+  const isUnique = new Set(positions).size === positions.length;
+  operator.require('2 one entry at a position', isUnique, `the two sides acknowledged ${positions}`);
+  const { findings } = await assess(ops);
+  const isCritical = findings.some(
+    ({ code, severity }) => code === 'ENSEMBLE_SPLIT' && severity === 'critical',
+  );
+  operator.require('a split ensemble is critical', isCritical, `a ${mode} member went unreported`);
+  ensemble.rejoin();
+  await operator.append('rejoined', 1);
 }
 
 /** The stores of the last loglet are restored from a copy that lacks backed-up entries. A client may then reuse them. */

@@ -9,6 +9,7 @@ import type { RunRecord } from '../run.ts';
 import type { World } from '../sim/world.ts';
 import { MixedCluster } from './cluster.ts';
 import { endWithDisaster } from './endings.ts';
+import { checkOldClient } from './oldClient.ts';
 import { findInformed, planForDisasters } from './plans.ts';
 import { acceptLoss, rebuild, retireSome } from './recoveries.ts';
 
@@ -23,7 +24,10 @@ export async function liveThroughMixedHistory(world: World): Promise<RunRecord> 
   if (log === undefined) throw new Error('the world has no log');
   const cluster = new MixedCluster(world, log);
   await cluster.append(cluster.rng.between(1, 3));
-  for (let n = 0; n < world.scenario.mixedSteps; n += 1) await cluster.rng.pick(STEPS)(cluster);
+  for (let n = 0; n < world.scenario.mixedSteps; n += 1) {
+    await cluster.rng.pick(STEPS)(cluster);
+    checkOldClient(cluster);
+  }
   await planForDisasters(cluster);
   await endWithDisaster(cluster);
   return { world, recoveries: [], aftermath: undefined, content: new Map(), plane: undefined };
@@ -137,8 +141,21 @@ async function rollBack(cluster: MixedCluster): Promise<void> {
   const replaced = struck.filter(() => rng.chance(newDisks));
   await cluster.replaceDisks(replaced);
   await cluster.setDown(struck.filter((id) => !replaced.includes(id)));
+  if (!cluster.isRepositoryRolledBack) await overtakeSnapshots(cluster);
   await move(cluster);
   if (rng.chance(0.3)) await collectOrphans(cluster);
+}
+
+/** Each trim raises the version of a restored register, until its snapshots no longer collide with the stored ones. */
+async function overtakeSnapshots(cluster: MixedCluster): Promise<void> {
+  const { world } = cluster;
+  const rng = world.rng('overtake');
+  if (cluster.chain().snapshots.mode === 'off' || !rng.chance(0.6)) return;
+  for (let n = rng.between(1, 3); n > 0; n -= 1) {
+    const to = cluster.chain().trimPoint + 1n;
+    cluster.tell(`trim to ${to}`);
+    await cluster.asClient((client) => client.trim(to));
+  }
 }
 
 /** Changes the smallest nodeset that the configuration allows. */

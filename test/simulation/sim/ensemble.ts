@@ -1,4 +1,9 @@
-import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../../src/core/ensemble.ts';
+import {
+  describeSplit,
+  ENSEMBLE_LOCATION,
+  type EnsembleMember,
+  EnsembleSplit,
+} from '../../../src/core/ensemble.ts';
 import type { Generation } from '../../../src/core/generation.ts';
 import { type ClusterId, serverId } from '../../../src/core/ids.ts';
 import type { Ensemble } from '../../../src/engines/native/cluster.ts';
@@ -14,6 +19,7 @@ export class SimEnsemble implements Ensemble {
   readonly znodes = new MemoryZooKeeper();
   readonly #clusterId: ClusterId;
   readonly #operator: SimProcess;
+  #splitMembers: EnsembleMember[] | undefined;
 
   constructor(clusterId: ClusterId, operator: SimProcess) {
     this.#clusterId = clusterId;
@@ -34,7 +40,26 @@ export class SimEnsemble implements Ensemble {
   }
 
   async members(): Promise<EnsembleMember[]> {
+    if (this.#splitMembers !== undefined) return this.#splitMembers;
     return [{ address: 'simulated:2181', ...(this.znodes.isDown && { problem: 'it is down' }) }];
+  }
+
+  /**
+   * Restarts one member without its peers, in the given mode. Like a real session, the clients refuse every call if the
+   * members' modes show a split. They reach that member until the returned function moves them to the majority, which
+   * has none of its writes.
+   */
+  split(mode: 'standalone' | 'leader'): () => void {
+    const members = [mode, 'leader', 'follower'].map((one, at) => ({ address: `zk${at}:2181`, mode: one }));
+    const reason = describeSplit(members);
+    this.#splitMembers = members;
+    this.znodes.failure = reason === undefined ? undefined : new EnsembleSplit(reason, members);
+    return this.znodes.takeCopy();
+  }
+
+  rejoin(): void {
+    this.#splitMembers = undefined;
+    this.znodes.failure = undefined;
   }
 
   async admit(generation: Generation): Promise<void> {
