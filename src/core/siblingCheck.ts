@@ -58,7 +58,7 @@ export function judgeStores(chain: Chain, inherited: Stores, reports: readonly S
 }
 
 /** A trim that the chain does not know of may have deleted a sibling from the store. */
-function isTrimmedAhead(trim: LogTrim | undefined, chain: Chain): boolean {
+export function isTrimmedAhead(trim: Omit<LogTrim, 'logId'> | undefined, chain: Chain): boolean {
   return (
     trim !== undefined &&
     sameGeneration(trim.generation, chain.generation) &&

@@ -4,6 +4,8 @@ import type { ChainEvidence, Observation } from '../evidence.ts';
 import { compareGenerations, describeGeneration, greatestGeneration } from '../generation.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import type { Reconstruction } from '../reconstruct/reconstruct.ts';
+import { listTrims } from '../reconstruct/trim.ts';
+import { isTrimmedAhead } from '../siblingCheck.ts';
 
 interface Outdated {
   /** `locked out`: servers accept changes only from a later recovery, even if this register holds the newest chain. */
@@ -27,7 +29,9 @@ export function outdated(
   const locked = lockedOut(register, servers);
   if (locked !== undefined) return locked;
   const newer =
-    installedAfter(register, branching.path) ?? remembered(register, chains, branching.forks.length > 0);
+    installedAfter(register, branching.path) ??
+    remembered(register, chains, branching.forks.length > 0) ??
+    trimmedAfter(register, servers);
   if (newer === undefined) return chain && lacksBeginning(register, chain);
   const message = `The register of log ${register.logId} holds version ${register.version}, but ${newer}. The register may have been restored from an old backup. A reconfiguration based on it would hide entries.`;
   return { how: 'older', message };
@@ -54,6 +58,20 @@ function installedAfter(register: Chain, path: readonly LogletInfo[]): string | 
     (info) => info.index > top && !listed.has(info.logletId) && isMarkedInstalled(info),
   );
   return later && `loglet ${later.logletId}, segment ${later.index}, was installed after it`;
+}
+
+/**
+ * A trim updates the register before any store, so a store is never ahead of a current register. If the log continued
+ * below such a trim point, a rebuild would take its new entries for trimmed ones.
+ */
+function trimmedAfter(register: Chain, servers: Observation['servers']): string | undefined {
+  const ahead = listTrims(register.logId, { servers, chains: [] }).find((trim) =>
+    isTrimmedAhead(trim, register),
+  );
+  return (
+    ahead &&
+    `it is trimmed to ${register.trimPoint}, and ${ahead.by} has recorded a trim to ${ahead.trimPoint}`
+  );
 }
 
 /**

@@ -92,8 +92,7 @@ export function reconstructLog(
   const segments = judgeAll(path, end, trim, { servers, retired });
   const backedUp = backedUpOf(observed, logId);
   const inBackup = findBeyondEnd({ backedUp, path, branching, end, trimPoint: trim.trimPoint, chains });
-  const inTrim =
-    inBackup.found === undefined ? findTrimAboveTail(end, trim.confirmed, witnesses.trims) : undefined;
+  const inTrim = inBackup.found === undefined ? findTrimAboveTail(end, trim.confirmed, witnesses) : undefined;
   const beyondEnd = inTrim
     ? { ...inTrim, ...inBackup, problems: [...inBackup.problems, ...inTrim.problems] }
     : inBackup;

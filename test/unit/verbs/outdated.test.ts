@@ -126,6 +126,21 @@ describe('an outdated register whose newer loglet is on unreachable servers', ()
   });
 });
 
+test('reports a register from before a trim as stale, and a rebuild restores the trim point without consent', async () => {
+  const cluster = await TestCluster.start({ snapshots: 'off' });
+  const { snapshots: _, ...ops } = operationsOn(cluster);
+  await cluster.client().append(payloads('a', 'b'));
+  const old = await registerIn(cluster);
+  await cluster.client().trim(1n);
+  expect(await codes(ops)).not.toContain('METASTORE_STALE');
+  await putBack(cluster, old);
+  expect(await codes(ops)).toContain('METASTORE_STALE');
+  await expect(currentRegister(ops, LOG)).rejects.toThrow('has recorded a trim to 1');
+  expect(await rebuild(ops)).toMatchObject([{ verdict: 'proven', writable: true }]);
+  expect(await codes(ops)).not.toContain('METASTORE_STALE');
+  expect((await registerIn(cluster)).trimPoint).toBe(1n);
+});
+
 test('does not treat a register as outdated because of a successor that a recovery abandoned with consent', async () => {
   const cluster = await TestCluster.start({ servers: 7 });
   const chainCache = new MemoryChainCache();

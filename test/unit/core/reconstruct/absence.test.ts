@@ -5,6 +5,7 @@ import { judgeStores } from '../../../../src/core/siblingCheck.ts';
 import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/plan.ts';
 import {
   FENCEABLE,
+  generation,
   healthyWorld,
   kinds,
   LOG,
@@ -52,6 +53,7 @@ describe('a trim', () => {
 
   test('above the tail of an open loglet is unproven if a member reports it, and the log continues above it', () => {
     const world = healthyWorld({ size: 4 });
+    world.snapshot('register');
     world.trim(14n, ['s4']);
     expect(world.rebuild().verdict).toBe('proven');
     world.trim(14n, ['s1']);
@@ -59,6 +61,19 @@ describe('a trim', () => {
     expect(kinds(rebuilt)).toEqual(['trim beyond the tail']);
     expect(rebuilt.chain?.segments.at(-1)?.loss?.from).toBe(14n);
   });
+
+  test.each(['lost', 'fenced out'])(
+    'above an open tail counts from any server if the register is %s',
+    (state) => {
+      const world = healthyWorld({ size: 4 });
+      if (state === 'fenced out') world.snapshot('register');
+      world.trim(14n, ['s4']);
+      if (state === 'fenced out') world.server('s4').generation = generation(2);
+      const rebuilt = world.rebuild();
+      expect(kinds(rebuilt)).toEqual(['trim beyond the tail']);
+      expect(rebuilt.chain?.segments.at(-1)?.loss?.from).toBe(14n);
+    },
+  );
 
   test('raises no doubt once every server answers', () => {
     const { verdict, end } = movedAndTrimmed().rebuild();
