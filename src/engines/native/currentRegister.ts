@@ -32,17 +32,22 @@ export async function currentRegister(cluster: Cluster, logId: LogId): Promise<C
 
 /**
  * Runs the same check for many logs with one observation: the given logs, or all that have a register. Forks are left
- * to the caller, which may continue with the other logs.
+ * to the caller, which may continue with the other logs, unless `refusesForks` is set.
  */
 export async function assertCurrent(
   cluster: Cluster,
-  { logs, seen }: { readonly logs?: readonly LogId[]; readonly seen?: Observation } = {},
+  {
+    logs,
+    seen,
+    refusesForks = false,
+  }: { readonly logs?: readonly LogId[]; readonly seen?: Observation; readonly refusesForks?: boolean } = {},
 ): Promise<void> {
   const observation = seen ?? (await observe(cluster, { useRepository: false }));
   for (const { logId, chain } of observation.registers) {
     if (logs?.includes(logId) === false) continue;
     const problem = findProblem(chain, observation);
-    if (problem !== undefined && problem.code !== 'E_FORK') await currentRegister(cluster, logId);
+    if (problem !== undefined && (refusesForks || problem.code !== 'E_FORK'))
+      await currentRegister(cluster, logId);
   }
 }
 

@@ -19,6 +19,7 @@ export async function observeRetire(
     throw refusal('E_UNKNOWN_SERVER', {
       message: `${server} is neither in the configuration nor named by any loglet.`,
     });
-  await assertCurrent(cluster, { seen: observation });
+  // The plan counts only the entries of the register's chain, and the server may hold the other side of a fork.
+  await assertCurrent(cluster, { seen: observation, refusesForks: true });
   return { observation, clusterName: cluster.name, server, consent };
 }

@@ -13,6 +13,8 @@ import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
 import { applyRebuild, planRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { nextForRebuild } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { planRetire } from '../../../src/verbs/retire/apply.ts';
+import { observeRetire } from '../../../src/verbs/retire/observe.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
@@ -103,6 +105,15 @@ it('refuses a forked log unless a side is chosen, despite all other consents, an
     [sides.left, sides.right].sort(),
   );
   await expect(applied(ops, plan, { into: cluster.metaStore })).rejects.toMatchObject({ code: 'E_FORK' });
+});
+
+it('retires no server until a side is chosen, because the server may hold the other side', async () => {
+  const [holder] = places.spare.slice(3) as [ServerId];
+  const observeHolder = () => observeRetire(ops, holder, { acceptLoss: new Set(), destroyed: false });
+  await expect(observeHolder()).rejects.toMatchObject({ code: 'E_FORK' });
+  await choose(sides.left);
+  await cluster.client().reconfigure({ exclude: [holder] });
+  expect(planRetire(await observeHolder()).decision).toBe('apply');
 });
 
 describe.each(['left', 'right'] as const)('choosing the %s side', (side) => {
