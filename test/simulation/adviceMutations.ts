@@ -73,4 +73,22 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
     profiles: ['mixed'],
     edits: [{ code: '(at >= lineageStart && nodeset[0]?.stripe !== undefined)', instead: 'false' }],
   },
+  {
+    name: 'take a register for current although a store has recorded a later trim',
+    profiles: ['mixed'],
+    edits: [{ code: 'isTrimmedAhead(trim, register)', instead: 'false' }],
+  },
+  {
+    name: 'retire a server that holds the other side of a fork',
+    profiles: ['mixed'],
+    edits: [{ code: 'refusesForks: true', instead: 'refusesForks: false' }],
+  },
+  {
+    name: 'continue an open loglet below a trim point that none of its members has recorded',
+    profiles: ['mixed'],
+    edits: [
+      { code: 'reports.some((trim) => precedesObservation(trim, witnesses))', instead: 'false' },
+      { code: 'isTrimmedAhead(trim, register)', instead: 'false' },
+    ],
+  },
 ];

@@ -76,7 +76,10 @@ describe('seeds that once failed', () => {
     ['mixed', 1795],
     ['mixed', 2541],
     ['mixed', 3238],
+    ['mixed', 11028],
     ['mixed', 11605],
+    ['mixed', 24866],
+    ['mixed', 25841],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });
