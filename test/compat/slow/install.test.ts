@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ES_ONLY } from '../../../.build/installed.js';
 import { CHECKOUT } from '../support/build.ts';
 
 /** Installs the last commit in every documented way, outside the checkout, and runs the drill from each installation. */
@@ -68,6 +69,12 @@ test.each(['tarball', 'git'] as const)(
     const script =
       "import('vlog-dr').then(({ connect }) => console.log(typeof connect, typeof require('vlog-dr').connect))";
     expect(await run(project, process.execPath, '-e', script)).toBe('function function\n');
+    // The project resolves the dependencies without our lock file, so it may get newer versions of them.
+    const loadAll = `(async () => {
+      for (const name of Object.keys(require('vlog-dr/package.json').dependencies))
+        ${JSON.stringify(ES_ONLY)}.includes(name) ? await import(name) : require(name);
+    })()`;
+    await run(project, process.execPath, '--no-experimental-require-module', '-e', loadAll);
   },
 );
 
