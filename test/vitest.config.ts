@@ -1,60 +1,9 @@
 import { accessSync, constants } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-
-/**
- * The tests that `npm test` runs. They give the most coverage for their running time, and need no program other than
- * Node. `npm run test:slow` runs the other projects.
- */
-const QUICK = [
-  'test/*.test.ts',
-  'test/{unit,property,contract,simulation,cli}/**/*.test.ts',
-  'test/compat/*.test.ts',
-  'test/integration/{operations,logserver,metastore,virtuallog}/*.test.ts',
-  'test/integration/recovery/restore.test.ts',
-];
-/** Exceptions to `QUICK`: these tests need other programs, or take too long for what they check. */
-const NOT_QUICK = [
-  'test/cli/{place,nonsenseStorage,recovery,schemas}.test.ts',
-  'test/property/fuzz/{documents,servers}.test.ts',
-  'test/integration/operations/{advice,clockSkew,keys}.test.ts',
-  'test/integration/logserver/{api,doors,durability,full}.test.ts',
-  'test/integration/metastore/{http,crash}.test.ts',
-];
-
-/** These tests run a second time with etcd as the MetaStore. */
-const ON_ETCD = [
-  'test/integration/recovery/lostMetaStore.test.ts',
-  'test/integration/operations/advice.test.ts',
-  'test/cli/nonsense.test.ts',
-];
-
-/**
- * `npm run test:extended` runs these tests. They are left out of `npm run test:slow` because CI would otherwise take
- * over 30 minutes.
- */
-const EXTENDED = [
-  'test/integration/**/*.extended.test.ts',
-  'test/integration/drill/every.test.ts',
-  'test/integration/faults/{admit,fence,forceNewCluster,retire}.test.ts',
-  'test/integration/playbook/killed.test.ts',
-  'test/integration/restate/{disasters,drills,frozenNode,playbooks,restorePoint,sandboxLoad}.test.ts',
-];
-const script = process.env.npm_lifecycle_event;
-const leftOut = script === 'test:slow' ? EXTENDED : [];
-
-/**
- * These tests use the Google and Azure SDKs, which look for credentials at a metadata address if they find no others.
- * They run only if loopback is the only network, as it is under `npm run test:cloud`.
- */
-const ON_CLOUD_SDKS = ['test/integration/cloud/*.test.ts'];
-const isOffline = Object.values(networkInterfaces()).every((addresses) =>
-  addresses?.every(({ internal }) => internal),
-);
-
-const ON_RESTATE = ['test/integration/restate/*.test.ts'];
+import { AGAIN_ON_ETCD, findSuite, SUITES, TEST_FILES } from './suites.ts';
 
 /**
  * Restate also reads its settings from the environment. By default, a node polls for new metadata every ten seconds,
@@ -82,17 +31,57 @@ class DrillsFirst extends BaseSequencer {
   }
 }
 
-/**
- * As in `test/support/programs.ts`, a missing program fails the tests instead of skipping them if VLOG_DR_REQUIRE_ALL
- * is 1.
- */
-const runsEtcd =
-  process.env.VLOG_DR_REQUIRE_ALL === '1' || ['etcd', 'etcdctl'].every((program) => isInPath(program));
+/** As in `test/support/programs.ts`, VLOG_DR_REQUIRE_ALL=1 fails a test that would otherwise be skipped. */
+const requiresAll = process.env.VLOG_DR_REQUIRE_ALL === '1';
+const runsEtcd = requiresAll || ['etcd', 'etcdctl'].every((program) => isInPath(program));
 if (!runsEtcd) console.warn('tests skipped: recoveries on etcd (apt-get install etcd-server etcd-client)');
 
-// Node 20 reads all these certificates at every start, which triples its startup time. The tests start thousands of
-// processes and use only loopback.
+/**
+ * The Google and Azure SDKs look for credentials at a metadata address if they find no others. Their tests
+ * therefore run only if loopback is the only network, as it is under `.ci/offline`.
+ */
+const isOffline = Object.values(networkInterfaces()).every((addresses) =>
+  addresses?.every(({ internal }) => internal),
+);
+
+// Node 20 reads all these certificates at every start, which triples its startup time. The tests start
+// thousands of processes, and only the suites that use the registry need the certificates.
+const { NODE_EXTRA_CA_CERTS } = process.env;
 delete process.env.NODE_EXTRA_CA_CERTS;
+const WITH_REGISTRY = {
+  env: NODE_EXTRA_CA_CERTS === undefined ? {} : { NODE_EXTRA_CA_CERTS },
+  testTimeout: 1_200_000,
+  hookTimeout: 1_200_000,
+};
+
+type Settings = NonNullable<TestProjectInlineConfiguration['test']>;
+
+function project(name: string, files: readonly string[], settings: Settings = {}) {
+  const include = files.map((file) => `test/${file}`);
+  return files.length === 0 ? [] : [{ extends: true as const, test: { name, include, ...settings } }];
+}
+
+/** Splits a suite into Vitest projects, by the settings that its files need. Each name starts with the suite's. */
+function listProjects(suite: string) {
+  const files = TEST_FILES.filter((file) => findSuite(file) === suite);
+  const under = (directory: string) => files.filter((file) => file.startsWith(directory));
+  const [restate, cloud, builds] = ['integration/restate/', 'integration/cloud/', 'compat/slow/'].map(under);
+  const special = new Set([...restate, ...cloud, ...builds]);
+  const others = files.filter((file) => !special.has(file));
+  return [
+    ...project(suite, others),
+    ...project(`${suite}:cloud`, isOffline ? cloud : []),
+    ...project(`${suite}:etcd`, suite === 'extended' && runsEtcd ? AGAIN_ON_ETCD : [], {
+      env: { TEST_METASTORE: 'etcd' },
+    }),
+    // Restate runs separately from the other tests, because nodes that get no CPU time consider each other dead.
+    ...project(`${suite}:restate`, restate, {
+      env: process.env.npm_lifecycle_event === 'restate:disasters' ? {} : IMPATIENT,
+      sequence: { groupOrder: 1 },
+    }),
+    ...project(`${suite}:builds`, builds, { ...WITH_REGISTRY, maxWorkers: 1, sequence: { groupOrder: 2 } }),
+  ];
+}
 
 export default defineConfig({
   test: {
@@ -108,41 +97,7 @@ export default defineConfig({
     isolate: false,
     sequence: { sequencer: DrillsFirst },
     globalSetup: ['test/support/s3/globalSetup.ts'],
-    projects: [
-      { extends: true, test: { name: 'quick', include: QUICK, exclude: NOT_QUICK } },
-      {
-        extends: true,
-        test: {
-          name: 'rest',
-          include: ['test/integration/**/*.test.ts'],
-          exclude: [...QUICK, ...ON_CLOUD_SDKS, ...ON_RESTATE, ...leftOut],
-        },
-      },
-      { extends: true, test: { name: 'long', include: NOT_QUICK } },
-      {
-        extends: true,
-        test: {
-          name: 'restate',
-          include: ON_RESTATE,
-          exclude: leftOut,
-          env: script === 'restate:disasters' ? {} : IMPATIENT,
-          // Run these tests separately from the other projects, because nodes that get no CPU time consider each other
-          // dead.
-          sequence: { groupOrder: 1 },
-        },
-      },
-      ...(isOffline && script !== 'test:slow'
-        ? [{ extends: true as const, test: { name: 'cloud', include: ON_CLOUD_SDKS } }]
-        : []),
-      ...(runsEtcd
-        ? [
-            {
-              extends: true as const,
-              test: { name: 'etcd', include: ON_ETCD, env: { TEST_METASTORE: 'etcd' } },
-            },
-          ]
-        : []),
-    ],
+    projects: Object.keys(SUITES).flatMap(listProjects),
   },
 });
 

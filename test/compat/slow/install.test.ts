@@ -18,6 +18,8 @@ const env = {
     .join(':'),
   npm_config_local_prefix: undefined,
   npm_config_loglevel: undefined,
+  // `npm run` also passes on the checkout's .npmrc, which does not apply to a user's project.
+  npm_config_engine_strict: undefined,
 };
 const run = async (cwd: string, program: string, ...args: string[]) =>
   (await promisify(execFile)(program, args, { cwd, env })).stdout;
