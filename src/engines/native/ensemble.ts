@@ -1,9 +1,9 @@
 import type { Config, EnsembleConfig } from '../../config/config.ts';
 import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../core/ensemble.ts';
+import { ZooKeeperStore } from '../../log/loglets/zookeeper/zooKeeperStore.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
 import { toMember } from '../../log/zookeeper/splitGuard.ts';
-import { ZooKeeperStore } from '../../log/zookeeper/store/zooKeeperStore.ts';
 import type { Clock, Random } from '../../system/ports.ts';
 import { credentialsIn, readCredential } from '../credentials.ts';
 import type { Ensemble } from './cluster.ts';

@@ -7,7 +7,7 @@ import { chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodese
 import { LogletStores, type Servers } from './stores.ts';
 import { StripedLoglet } from './striped.ts';
 import { chooseStripes } from './stripedNodeset.ts';
-import { chooseEnsemble } from './zookeeper.ts';
+import { chooseEnsemble } from './zookeeper/placement.ts';
 
 interface Kind {
   readonly open: (segment: Segment, servers: Servers, source?: ArchiveSource) => Loglet;

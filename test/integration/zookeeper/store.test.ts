@@ -6,10 +6,10 @@ import type { Descriptor } from '../../../src/core/descriptor.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { type LogletId, serverId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
+import type { Session } from '../../../src/log/loglets/zookeeper/znodes.ts';
+import { ZooKeeperStore } from '../../../src/log/loglets/zookeeper/zooKeeperStore.ts';
 import type { AppendOutcome, LogServer } from '../../../src/log/logServer.ts';
 import type { Operation } from '../../../src/log/zookeeper/operations.ts';
-import type { Session } from '../../../src/log/zookeeper/store/znodes.ts';
-import { ZooKeeperStore } from '../../../src/log/zookeeper/store/zooKeeperStore.ts';
 import { systemClock } from '../../../src/system/machine.ts';
 import { logServerContract } from '../../contract/logServer.ts';
 import {

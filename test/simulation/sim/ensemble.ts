@@ -7,7 +7,7 @@ import {
 import type { Generation } from '../../../src/core/generation.ts';
 import { type ClusterId, serverId } from '../../../src/core/ids.ts';
 import type { Ensemble } from '../../../src/engines/native/cluster.ts';
-import { ZooKeeperStore } from '../../../src/log/zookeeper/store/zooKeeperStore.ts';
+import { ZooKeeperStore } from '../../../src/log/loglets/zookeeper/zooKeeperStore.ts';
 import { MemoryZooKeeper } from '../../support/memory/zookeeper.ts';
 import type { SimProcess } from './simProcess.ts';
 

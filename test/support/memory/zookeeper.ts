@@ -1,6 +1,6 @@
 import { PortError } from '../../../src/core/errors.ts';
+import type { Session } from '../../../src/log/loglets/zookeeper/znodes.ts';
 import type { Operation, Rejection, WriteOutcome, ZnodeStat } from '../../../src/log/zookeeper/operations.ts';
-import type { Session } from '../../../src/log/zookeeper/store/znodes.ts';
 
 interface Znode {
   readonly data: Buffer;

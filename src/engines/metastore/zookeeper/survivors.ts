@@ -2,6 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { attempt, isPortError, PortError, reasonOf, refusal } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
+import { ROOT as STORE_ROOT } from '../../../log/loglets/zookeeper/znodes.ts';
 import { ZooKeeperRegisters } from '../../../log/metastore/zookeeper/registers.ts';
 import { dropUnconfirmedWrites } from '../../../log/metastore/zookeeper/unconfirmed.ts';
 import {
@@ -10,7 +11,6 @@ import {
 } from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
 import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
 import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
-import { ROOT as STORE_ROOT } from '../../../log/zookeeper/store/znodes.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { exists } from '../../../system/durableFile.ts';
 import type { SurvivorContents } from '../admin.ts';

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../core/limits.ts';
 import { retry } from '../../../system/retry.ts';
 import type { AppendOutcome, Refusal } from '../../logServer.ts';
 import { encodeRecord } from '../../server/lmdb/records.ts';
-import type { Operation } from '../operations.ts';
+import type { Operation } from '../../zookeeper/operations.ts';
 import { type Chunk, Chunks, ENTRY_HEADER_BYTES, encodeChunks, REQUEST_BYTES } from './chunks.ts';
 import { findAppendable, type Pauses } from './pause.ts';
 import { backOff, type StoreDeps } from './transactions.ts';

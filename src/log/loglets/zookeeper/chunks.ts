@@ -6,7 +6,7 @@ import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Random } from '../../../system/ports.ts';
-import type { Operation } from '../operations.ts';
+import type { Operation } from '../../zookeeper/operations.ts';
 import type { Session } from './znodes.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { ensembleRule, isAdmissible } from '../../core/durability.ts';
-import type { NodesetChoice, NodesetOptions } from './nodeset.ts';
+import { ensembleRule, isAdmissible } from '../../../core/durability.ts';
+import type { NodesetChoice, NodesetOptions } from '../nodeset.ts';
 
 /** Chooses the ensemble of a ZooKeeper loglet. The ensemble is the loglet's only store, and also its sequencer. */
 export function chooseEnsemble({ candidates, servers, rules }: NodesetOptions): NodesetChoice {

@@ -12,8 +12,8 @@ import {
   serverRecordSchema,
 } from '../../server/lmdb/records.ts';
 import type { LogletRecord, ServerRecord } from '../../server/store.ts';
-import type { Operation } from '../operations.ts';
-import type { ZooKeeperSession } from '../session.ts';
+import type { Operation } from '../../zookeeper/operations.ts';
+import type { ZooKeeperSession } from '../../zookeeper/session.ts';
 
 export type Session = Pick<
   ZooKeeperSession,

@@ -5,7 +5,7 @@ import { backOffMs } from '../../../system/retry.ts';
 import { encodeDescriptor, encodeRecord } from '../../server/lmdb/records.ts';
 import type { Step } from '../../server/machine/commands.ts';
 import type { LogletRecord, Write } from '../../server/store.ts';
-import type { Operation } from '../operations.ts';
+import type { Operation } from '../../zookeeper/operations.ts';
 import { bucketOf, Chunks, encodeChunks } from './chunks.ts';
 import { FetchedView } from './view.ts';
 import { type CopyRef, encodeServer, type OpenStore, type Session } from './znodes.ts';
