@@ -1,9 +1,10 @@
-import { readFile, rm } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { request } from 'undici';
 import { DrError } from '../../core/errors.ts';
+import { LocalProcesses } from '../../system/localProcesses.ts';
 import { BIN } from '../../system/machine.ts';
 import type { Clock } from '../../system/ports.ts';
-import { endProcess, processIn, processState, startInBackground } from '../../system/processes.ts';
+import { processIn, processState, startInBackground } from '../../system/processes.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { paths, type Sandbox, type Startable } from './layout.ts';
 
@@ -48,14 +49,9 @@ export async function readState({ dir }: Sandbox, id: string): Promise<{ state: 
   return identity === undefined || state === 'gone' ? { state: 'stopped' } : { state, pid: identity.pid };
 }
 
-/**
- * Gives the member `graceMs` to exit, then kills it, and resolves when it is gone. This also works on a paused process.
- */
-export async function killProcess({ dir }: Sandbox, id: string, clock: Clock, graceMs = 0): Promise<void> {
-  const file = paths.process(dir, id);
-  const identity = await processIn(file);
-  if (identity !== undefined) await endProcess(identity, clock, graceMs);
-  await rm(file, { force: true });
+/** Gives the member `graceMs` to exit, then kills it, and resolves when it is gone. */
+export function killProcess({ dir }: Sandbox, id: string, clock: Clock, graceMs = 0): Promise<void> {
+  return new LocalProcesses(paths.processes(dir), clock).stop(id, graceMs);
 }
 
 export async function answers(url: string): Promise<boolean> {

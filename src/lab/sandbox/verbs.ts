@@ -1,6 +1,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import type { Clock } from '../../system/ports.ts';
 import { processIn, signalProcess } from '../../system/processes.ts';
+import { pollUntil } from '../../system/retry.ts';
 import {
   type MemberKind,
   memberDataDir,
@@ -81,30 +82,19 @@ export function killMembers(sandbox: Sandbox, ids: readonly string[], clock: Clo
   return changeEach(sandbox, ids, (id) => killProcess(sandbox, id, clock));
 }
 
-/** Sends a signal and waits until the member's state has changed, because signals are delivered asynchronously. */
-async function signalUntil(
-  sandbox: Sandbox,
-  id: string,
-  { signal, while: before, clock }: { signal: NodeJS.Signals; while: 'running' | 'paused'; clock: Clock },
-): Promise<void> {
-  const identity = await processIn(paths.process(sandbox.dir, id));
-  if (identity !== undefined) await signalProcess(identity, signal);
-  while ((await readState(sandbox, id)).state === before) await clock.sleep(5);
+/** Sends a signal and waits until the members have left the state `before`, because signals arrive asynchronously. */
+function signalMembers(signal: NodeJS.Signals, before: 'running' | 'paused') {
+  return (sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> =>
+    changeEach(sandbox, ids, async (id) => {
+      const identity = await processIn(paths.process(sandbox.dir, id));
+      if (identity !== undefined) await signalProcess(identity, signal);
+      await pollUntil(clock, { everyMs: 5 }, async () => (await readState(sandbox, id)).state !== before);
+    });
 }
 
-/** Pauses the members with SIGSTOP. They keep their connections but do not respond, like a hung machine. */
-export function pauseMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
-  return changeEach(sandbox, ids, (id) =>
-    signalUntil(sandbox, id, { signal: 'SIGSTOP', while: 'running', clock }),
-  );
-}
-
-/** Resumes the members with SIGCONT. */
-export function resumeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {
-  return changeEach(sandbox, ids, (id) =>
-    signalUntil(sandbox, id, { signal: 'SIGCONT', while: 'paused', clock }),
-  );
-}
+/** Paused members keep their connections but do not respond, like a hung machine. */
+export const pauseMembers = signalMembers('SIGSTOP', 'running');
+export const resumeMembers = signalMembers('SIGCONT', 'paused');
 
 /** Kills the members and deletes their data, which simulates a replaced disk. */
 export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> {

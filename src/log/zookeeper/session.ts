@@ -1,4 +1,6 @@
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
+import { waitAtMost } from '../../system/hedge.ts';
+import { systemClock } from '../../system/machine.ts';
 import { isLoopback } from '../../system/network.ts';
 import {
   formatServer,
@@ -22,7 +24,6 @@ import {
 import { readServerStatus, type ServerStatus } from './serverStatus.ts';
 import type { ZooKeeperTls } from './socket.ts';
 import { SplitGuard } from './splitGuard.ts';
-import { waitAtMost } from './waitAtMost.ts';
 
 export interface SessionOptions {
   /** For example `zk://host1:2181,host2:2181/path`. */
@@ -290,7 +291,11 @@ export class ZooKeeperSession {
       const settled = granted.catch((cause: unknown) =>
         failures.push({ server: formatServer(server), cause }),
       );
-      await waitAtMost(Promise.race([settled, Promise.any(attempts).catch(() => undefined)]), staggerMs);
+      await waitAtMost(
+        systemClock,
+        staggerMs,
+        Promise.race([settled, Promise.any(attempts).catch(() => undefined)]),
+      );
     }
     // The timer is restarted in case it fired while the process was too busy to start the last attempt.
     timer.refresh();

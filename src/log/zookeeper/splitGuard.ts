@@ -1,7 +1,8 @@
 import { describeSplit, type EnsembleMember, EnsembleSplit } from '../../core/ensemble.ts';
+import { waitAtMost } from '../../system/hedge.ts';
+import { systemClock } from '../../system/machine.ts';
 import { formatServer, type ZooKeeperServer } from './address.ts';
 import type { ServerStatus } from './serverStatus.ts';
-import { waitAtMost } from './waitAtMost.ts';
 
 /** After the connected server has answered, the others get this long. A hung member must not cost a full timeout. */
 const GRACE_MS = 300;
@@ -56,7 +57,7 @@ export class SplitGuard {
     // A request that is already under way may have reached the server's previous process.
     await this.#asking.get(connected);
     this.#members.set(connected, toMember(connected, await this.#readStatus(connected)));
-    await waitAtMost(others, GRACE_MS);
+    await waitAtMost(systemClock, GRACE_MS, others);
   }
 
   #askAll(): Promise<unknown> {

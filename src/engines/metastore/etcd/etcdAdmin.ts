@@ -12,9 +12,10 @@ import type {
   SurvivorCopy,
   SurvivorSource,
 } from '../admin.ts';
+import { markOpened, WorkDir } from '../workDir.ts';
 import { EtcdCalls, isElecting } from './cluster.ts';
-import { type NewMember, startIsolated, sweep } from './isolated.ts';
-import type { Closable, Engine, EtcdAdminOptions, MemberControl, RunPaths } from './options.ts';
+import { type NewMember, withIsolated } from './isolated.ts';
+import type { Closable, Engine, EtcdAdminOptions, MemberControl } from './options.ts';
 import { LocalControl, OperatorControl } from './processControl.ts';
 import { copySurvivor, kindOfCopy, readCopy, restore, saveFrom } from './survivors.ts';
 
@@ -22,11 +23,6 @@ const ASK_AGAIN_MS = 100;
 /** Allows for several elections at etcd's default timeout (1 s), as happens when votes are split. */
 const ELECTION_MS = 10_000;
 const SAVED = 'recovered.db';
-/**
- * A marker file that shows that the run opened its cluster. From then on, the members' own data is newer than the run's
- * copies.
- */
-const OPENED = 'opened';
 
 /**
  * Manages etcd members after the loss of their majority. A new cluster is always created by restoring a snapshot under
@@ -41,13 +37,14 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   readonly #engine: Engine<Registers, Held>;
   readonly #calls: EtcdCalls;
   readonly #control: MemberControl;
-  #swept: Promise<void> | undefined;
+  readonly #work: WorkDir;
 
   /** The kind `file` is a MetaStore without members. For it, this class only copies and reads survivors. */
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
     this.#options = options;
     this.#engine = engine;
+    this.#work = new WorkDir(options);
     this.#calls = new EtcdCalls((endpoint) => options.openGateway(endpoint));
     this.#control =
       options.localRunDir === undefined
@@ -86,70 +83,51 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorCopy & Held> {
-    await this.#sweepOnce();
-    const dir =
-      keep === undefined
-        ? join(this.#options.workDir, `look-${process.pid}-${directoryName(source)}`)
-        : this.#copyDir(keep.runId, source);
-    // A killed process may have left this directory behind, and in a container every process gets the same pid.
-    if (keep === undefined) await rm(dir, { recursive: true, force: true });
-    try {
+    const read = async (dir: string): Promise<SurvivorCopy & Held> => {
       const mayBeFile = this.#engine.openFile !== undefined;
       await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile }, dir);
       return await readCopy(this.#options, this.#calls, this.#engine, dir);
-    } finally {
-      if (keep === undefined) await rm(dir, { recursive: true, force: true });
-    }
+    };
+    if (keep === undefined) return await this.#work.withScratch(directoryName(source), read);
+    await this.#work.sweepOnce();
+    return await read(this.#copyDir(keep.runId, source));
   }
 
   async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
     const dirs = this.#control.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
-    const stopped = await Promise.all(
-      dirs.map(async (dir) => ((await isFile(join(dir, 'member', 'snap', 'db'))) ? [dir] : [])),
-    );
-    const found = stopped.flat().map((name): SurvivorSource => ({ origin: 'data directory', name }));
+    const found: SurvivorSource[] = [];
+    for (const name of dirs)
+      if (await isFile(join(name, 'member', 'snap', 'db'))) found.push({ origin: 'data directory', name });
     return [...found, ...(await this.#unfinished())];
   }
 
   async #unfinished(): Promise<readonly SurvivorSource[]> {
-    const runs = (await namesIn(this.#options.workDir)).filter((name) => !name.startsWith('look-'));
-    for (const runId of runs.sort().reverse()) {
-      const { dir } = this.#run(runId);
-      const names = await namesIn(dir);
-      if (names.includes(OPENED)) return [];
-      const copies = (await namesIn(join(dir, 'copies'))).map((name) =>
-        join(dir, 'copies', name, 'survivor.db'),
-      );
-      const saved = names.includes(SAVED) ? [join(dir, SAVED)] : [];
-      const whole = await Promise.all(
-        [...saved, ...copies].map(async (path) => ((await isFile(path)) ? [path] : [])),
-      );
-      const found = whole.flat().map((name): SurvivorSource => ({ origin: 'snapshot', name }));
-      if (found.length > 0) return found;
+    const found: SurvivorSource[] = [];
+    for await (const { dir } of this.#work.unfinished()) {
+      const copies = await readdir(join(dir, 'copies')).catch(() => []);
+      for (const name of [join(dir, SAVED), ...copies.map((one) => join(dir, 'copies', one, 'survivor.db'))])
+        if (await isFile(name)) found.push({ origin: 'snapshot', name });
+      if (found.length > 0) break;
     }
-    return [];
+    return found;
   }
 
   async isolated<T>(
     cluster: NewCluster,
     use: (registers: Registers) => Promise<T>,
   ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }> {
-    await this.#sweepOnce();
-    const { dir } = this.#run(cluster.runId);
+    await this.#work.sweepOnce();
+    const { dir } = this.#work.run(cluster.runId);
     const { name, peerUrl } = cluster.first;
     const place = { dataDir: join(dir, 'isolated'), name, peerUrl, token: cluster.token };
     await this.#prepare(cluster, place, join(dir, 'isolated.made'));
-    const etcd = await startIsolated(this.#options, this.#calls, place);
-    const registers = this.#engine.openRegisters([etcd.clientUrl]);
-    try {
-      const value = await use(registers);
+    return await withIsolated(this.#options, this.#calls, place, async (etcd) => {
+      const registers = this.#engine.openRegisters([etcd.clientUrl]);
+      const value = await use(registers).finally(() => registers.close());
       await saveFrom(etcd.clientUrl, dir, this.#options.credentials, SAVED);
       const { clusterId } = await this.#calls.status(etcd);
       return { value, clusterId, savedAs: join(dir, SAVED) };
-    } finally {
-      await registers.close();
-      await etcd.stop();
-    }
+    });
   }
 
   /**
@@ -171,15 +149,12 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 
   async open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember> {
     const { first: member, clusterId, token } = cluster;
-    const run = this.#run(cluster.runId);
+    const run = this.#work.run(cluster.runId);
     const isOpen = await this.#serves(member, clusterId);
     const movedTo = isOpen ? undefined : await this.#control.clear(member, run);
     if (!isOpen) await this.#control.startFirst(member, run, { file: join(run.dir, SAVED), token });
     await this.#untilServing(member, clusterId);
-    await writeFile(join(run.dir, OPENED), '');
-    // Delete the isolated member's directory, which is large because etcd preallocates its log. The saved file has the
-    // same data.
-    await rm(join(run.dir, 'isolated'), { recursive: true, force: true });
+    await markOpened(run);
     return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
   }
 
@@ -189,7 +164,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   ): Promise<StartedMember> {
     // An earlier attempt may have added the member. The operator must not be told again to start it empty.
     if (await this.#serves(member, to.clusterId)) return { name: member.name };
-    const run = this.#run(to.runId);
+    const run = this.#work.run(to.runId);
     const [through] = to.through;
     if (through === undefined) throw new Error('no running member is available to add a new member');
     const listed = await this.#listed(through, member);
@@ -248,17 +223,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     });
   }
 
-  #run(runId: string): RunPaths {
-    return { runId, dir: join(this.#options.workDir, runId) };
-  }
-
   #copyDir(runId: string, source: SurvivorSource): string {
-    return join(this.#run(runId).dir, 'copies', directoryName(source));
-  }
-
-  #sweepOnce(): Promise<void> {
-    this.#swept ??= sweep(this.#options, this.#options.workDir);
-    return this.#swept;
+    return join(this.#work.run(runId).dir, 'copies', directoryName(source));
   }
 }
 
@@ -272,10 +238,6 @@ function assertSameId(expected: string, found: string): void {
 
 function directoryName({ origin, name }: SurvivorSource): string {
   return `${origin.replace(' ', '-')}-${name.replace(/[^A-Za-z0-9.-]+/g, '_')}`.slice(0, 200);
-}
-
-async function namesIn(dir: string): Promise<string[]> {
-  return await readdir(dir).catch(() => []);
 }
 
 async function isFile(path: string): Promise<boolean> {

@@ -1,21 +1,8 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { readdir, readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { z } from 'zod';
-import { decodeJson } from '../../../core/codec/chain.ts';
 import { DrError, PortError, refusal } from '../../../core/errors.ts';
-import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
-import {
-  endProcess,
-  identifyProcess,
-  identifySelf,
-  processIdentitySchema,
-  processState,
-} from '../../../system/processes.ts';
-import { pollUntil } from '../../../system/retry.ts';
+import { withPrivateProcess } from '../privateProcess.ts';
 import { type EtcdCalls, throwIfDenied } from './cluster.ts';
 import type { EtcdAdminOptions } from './options.ts';
 
@@ -32,42 +19,29 @@ interface IsolatedStart extends NewMember {
   readonly forced?: boolean;
 }
 
-const START_MS = 60_000;
-const POLL_MS = 20;
-/** The suffix of the file that records a process on a copy. `sweep` looks for these files. */
-export const MARK = '.running.json';
-
-/**
- * Starts an etcd that listens on private loopback ports, whatever addresses its data contains. The process is recorded
- * in a file while it runs, so that the next vlog-dr can stop it if this one is killed.
- */
-export async function startIsolated(options: EtcdAdminOptions, calls: EtcdCalls, start: IsolatedStart) {
+/** Runs an etcd that listens on private loopback ports, whatever addresses its data contains, while `use` runs. */
+export async function withIsolated<T>(
+  { clock }: EtcdAdminOptions,
+  calls: EtcdCalls,
+  start: IsolatedStart,
+  use: (etcd: { readonly clientUrl: string }) => Promise<T>,
+): Promise<T> {
   const [clientPort, peerPort] = await freePorts(2);
-  const clientUrl = `http://127.0.0.1:${clientPort}`;
-  const child = spawn('etcd', buildFlags(start, clientUrl, `http://127.0.0.1:${peerPort}`), {
+  const etcd = { clientUrl: `http://127.0.0.1:${clientPort}` };
+  const denied = (error: unknown) => void throwIfDenied(error, `a copy of ${start.dataDir}`);
+  const server = {
+    product: 'etcd',
+    dataDir: start.dataDir,
+    program: 'etcd',
+    args: buildFlags(start, etcd.clientUrl, `http://127.0.0.1:${peerPort}`),
     env: cleanEnvironment(),
-    stdio: ['ignore', 'ignore', 'pipe'],
-  });
-  let words = '';
-  child.stderr.on('data', (chunk) => {
-    words = `${words}${chunk}`.slice(-4_000);
-  });
-  await new Promise<void>((resolve, reject) => {
-    child.once('spawn', resolve);
-    child.once('error', (error) => reject(programFailed('etcd', error)));
-  });
-  const stop = async () => {
-    await end(child);
-    await rm(`${start.dataDir}${MARK}`, { force: true });
-  };
-  try {
-    await record(`${start.dataDir}${MARK}`, child);
-    await untilServing(options, calls, { clientUrl, child, words: () => words, name: start.dataDir });
-  } catch (error) {
-    await stop();
-    throw error;
-  }
-  return { clientUrl, stop };
+    stopSignal: 'SIGTERM',
+    starting: { forMs: 60_000, everyMs: 20 },
+    probe: () => calls.countAll(etcd).then(() => etcd, denied),
+    explain: describePanic,
+    spawnFailed: (error: unknown) => programFailed('etcd', error),
+  } as const;
+  return await withPrivateProcess(clock, server, use);
 }
 
 function buildFlags({ dataDir, name, peerUrl, token, forced }: IsolatedStart, client: string, peer: string) {
@@ -83,65 +57,11 @@ function buildFlags({ dataDir, name, peerUrl, token, forced }: IsolatedStart, cl
   ];
 }
 
-async function untilServing(
-  { clock }: EtcdAdminOptions,
-  calls: EtcdCalls,
-  {
-    clientUrl,
-    child,
-    words,
-    name,
-  }: { clientUrl: string; child: ChildProcess; words: () => string; name: string },
-): Promise<void> {
-  const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null;
-  const isServing = (): Promise<boolean> =>
-    calls.countAll({ clientUrl }).then(
-      () => true,
-      (error: unknown) => {
-        throwIfDenied(error, `a copy of ${name}`);
-        return false;
-      },
-    );
-  const schedule = { forMs: START_MS, everyMs: POLL_MS };
-  if (await pollUntil(clock, schedule, isServing, (serves) => serves || hasExited())) return;
-  throw new PortError('unavailable', {
-    subject: 'etcd on a copy',
-    message: `failed to start. ${describeExit(words())}`.trim(),
-    isTransient: false,
-  });
-}
-
 /** The last line of a panic is only a stack frame. etcd panics if a learner is forced to form a cluster by itself. */
-function describeExit(output: string): string {
+function describePanic(output: string): string | undefined {
   const reason = /^panic: (.*)$/m.exec(output)?.[1];
-  if (reason === undefined) return output.trim().split('\n').at(-1) ?? '';
+  if (reason === undefined) return undefined;
   return `It panicked (${reason}), as it does on the directory of a learner. To use the member's database file alone, give \`--snapshot DIR/member/snap/db\``;
-}
-
-async function end(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  const gone = once(child, 'exit');
-  child.kill('SIGTERM');
-  await gone;
-}
-
-const markSchema = z.object({ etcd: processIdentitySchema, tool: processIdentitySchema });
-
-export async function record(path: string, child: ChildProcess): Promise<void> {
-  const [etcd, tool] = await Promise.all([identifyProcess(child.pid ?? 0), identifySelf()]);
-  if (etcd !== undefined) await replaceFile(path, JSON.stringify({ etcd, tool }));
-}
-
-/** Stops the servers that dead vlog-dr processes left running in this directory. */
-export async function sweep({ clock }: Pick<EtcdAdminOptions, 'clock'>, dir: string): Promise<void> {
-  const names = await readdir(dir, { recursive: true }).catch(() => [] as string[]);
-  for (const name of names.filter((one) => one.endsWith(MARK))) {
-    const path = join(dir, name);
-    const mark = decodeJson(markSchema, await readFile(path, 'utf8').catch(() => ''));
-    if (!mark.ok || (await processState(mark.value.tool)) !== 'gone') continue;
-    await endProcess(mark.value.etcd, clock);
-    await rm(path, { force: true });
-  }
 }
 
 const run = promisify(execFile);

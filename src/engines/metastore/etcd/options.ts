@@ -7,6 +7,7 @@ import type { MetaStore } from '../../../log/metaStore.ts';
 import type { EtcdGateway } from '../../../log/metastore/etcd/gateway.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Run } from '../workDir.ts';
 
 /**
  * The part of the etcd driver that sends a request to one specific member. It rejects with an error whose message gives
@@ -52,12 +53,6 @@ export interface EtcdAdminOptions {
   readonly reporter: Reporter;
 }
 
-/** A run's directory, and its id, which names the directory that a member's old data is moved to. */
-export interface RunPaths {
-  readonly runId: string;
-  readonly dir: string;
-}
-
 /**
  * Carries out actions on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the
  * operator does.
@@ -69,15 +64,15 @@ export interface MemberControl {
   /** Whether the member's process is known to have exited. Always false on hosts that the operator manages. */
   hasEnded(member: MemberConfig): Promise<boolean>;
   /** Stops any old member on these addresses and moves its data aside. Returns the data's new location, if known. */
-  clear(member: MemberConfig, run: RunPaths): Promise<string | undefined>;
+  clear(member: MemberConfig, run: Run): Promise<string | undefined>;
   /** Restores the saved cluster into the member's data directory, and starts the member. */
   startFirst(
     member: MemberConfig,
-    run: RunPaths,
+    run: Run,
     saved: { readonly file: string; readonly token: string },
   ): Promise<void>;
   /** Starts an empty member that joins the existing ones. */
-  startJoining(member: MemberConfig, run: RunPaths, all: readonly MemberConfig[]): Promise<void>;
+  startJoining(member: MemberConfig, run: Run, all: readonly MemberConfig[]): Promise<void>;
 }
 
 export function initialCluster(members: readonly MemberConfig[]): string {

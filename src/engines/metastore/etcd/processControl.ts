@@ -1,20 +1,16 @@
-import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { readdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
 import { exists, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
+import { replaceFileAt } from '../../../system/files.ts';
+import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Reporter } from '../../../system/ports.ts';
-import { endProcess, processIn, processState, startInBackground } from '../../../system/processes.ts';
 import { pollUntil } from '../../../system/retry.ts';
+import { clearMember, type Run } from '../workDir.ts';
 import { cleanEnvironment, programFailed } from './isolated.ts';
-import {
-  type EtcdAdminOptions,
-  initialCluster,
-  type MemberControl,
-  memberFlags,
-  type RunPaths,
-} from './options.ts';
+import { type EtcdAdminOptions, initialCluster, type MemberControl, memberFlags } from './options.ts';
 import { restore, restoreFlags } from './survivors.ts';
 
 /** Shorter than the seven seconds that etcd itself would wait; see `startJoining`. */
@@ -26,8 +22,7 @@ const POLL_MS = 20;
  * on disk that shows a later run that it was done:
  *
  *   1. Stop the old process, so that nothing writes to the directory that is moved.
- *   2. Move the old directory to `<data>.<run>.old`, once. The marker `<name>.cleared` prevents the new directory from
- *      being mistaken for the old one.
+ *   2. Move the old directory aside, once (see `clearMember`).
  *   3. Restore into `<data>.<run>.new`, then write the marker `<name>.restored`, so that a partly restored directory is
  *      never started.
  *   4. Move the new directory into place, and start the member.
@@ -36,44 +31,35 @@ export class LocalControl implements MemberControl {
   readonly whose = 'tool';
   readonly patienceMs = 60_000;
   readonly #options: EtcdAdminOptions;
-  readonly #runDir: string;
+  readonly #processes: LocalProcesses;
 
   constructor(options: EtcdAdminOptions, runDir: string) {
     this.#options = options;
-    this.#runDir = runDir;
+    this.#processes = new LocalProcesses(runDir, options.clock);
   }
 
   async hasEnded(member: MemberConfig): Promise<boolean> {
-    return (await this.#state(member)) === 'gone';
+    return (await this.#processes.state(member.name)) === 'gone';
   }
 
-  async clear(member: MemberConfig, run: RunPaths): Promise<string | undefined> {
-    const mark = join(run.dir, `${member.name}.cleared`);
-    const dataDir = dataDirOf(member);
-    const old = `${dataDir}.${run.runId}.old`;
-    if (await exists(mark)) return (await exists(old)) ? old : undefined;
-    await this.#stop(member);
-    if ((await exists(dataDir)) && !(await exists(old))) {
-      await rename(dataDir, old);
-      await syncDirectory(dirname(dataDir));
-    }
-    await writeMark(mark);
-    return (await exists(old)) ? old : undefined;
+  async clear(member: MemberConfig, run: Run): Promise<string | undefined> {
+    const { name } = member;
+    return await clearMember(run, { name, data: dataDirOf(member), stop: () => this.#processes.stop(name) });
   }
 
   async startFirst(
     member: MemberConfig,
-    run: RunPaths,
+    run: Run,
     { file, token }: { readonly file: string; readonly token: string },
   ): Promise<void> {
-    if ((await this.#state(member)) === 'running') return;
+    if ((await this.#processes.state(member.name)) === 'running') return;
     const dataDir = dataDirOf(member);
     const fresh = `${dataDir}.${run.runId}.new`;
     const mark = join(run.dir, `${member.name}.restored`);
     if (!(await exists(mark))) {
       await makeDirectory(dirname(dataDir));
       await restore(file, { dataDir: fresh, name: member.name, peerUrl: member.peerUrl, token });
-      await writeMark(mark);
+      await replaceFileAt(mark, '');
     }
     if (await exists(fresh)) await rename(fresh, dataDir);
     await syncDirectory(dirname(dataDir));
@@ -85,15 +71,15 @@ export class LocalControl implements MemberControl {
     ]);
   }
 
-  async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
-    if ((await this.#state(member)) === 'running') return;
+  async startJoining(member: MemberConfig, _: Run, all: readonly MemberConfig[]): Promise<void> {
+    if ((await this.#processes.state(member.name)) === 'running') return;
     await makeDirectory(dirname(dataDirOf(member)));
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
     await this.#start(member, flags);
     // The member's first request to the leader is lost when a snapshot arrives. A restart avoids the seven seconds that
     // it would wait before retrying.
     if (!(await this.#hasSnapshot(member))) return;
-    await this.#stop(member, SNAPSHOT_MS);
+    await this.#processes.stop(member.name, SNAPSHOT_MS);
     await this.#start(member, flags);
   }
 
@@ -105,27 +91,11 @@ export class LocalControl implements MemberControl {
     );
   }
 
-  #file({ name }: MemberConfig): string {
-    return join(this.#runDir, `${name}.json`);
-  }
-
-  async #state(member: MemberConfig) {
-    return await processState(await processIn(this.#file(member)));
-  }
-
-  async #stop(member: MemberConfig, graceMs = 0): Promise<void> {
-    const identity = await processIn(this.#file(member));
-    if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
-    await rm(this.#file(member), { force: true });
-  }
-
   async #start(member: MemberConfig, flags: readonly string[]): Promise<void> {
-    await makeDirectory(this.#runDir);
     const { maxRequestBytes } = this.#options;
     const limit = maxRequestBytes === undefined ? [] : ['--max-request-bytes', String(maxRequestBytes)];
     const all = [...memberFlags(member, dataDirOf(member)), ...flags, ...limit, ...LOGGING];
-    const place = { file: this.#file(member), output: join(this.#runDir, `${member.name}.output.txt`) };
-    const started = startInBackground('etcd', all, { ...place, env: cleanEnvironment() });
+    const started = this.#processes.start(member.name, 'etcd', all, cleanEnvironment());
     const lives = await started.catch((error: unknown) => Promise.reject(programFailed('etcd', error)));
     if (!lives)
       throw new PortError('unavailable', {
@@ -146,12 +116,6 @@ function dataDirOf({ name, dataDir }: MemberConfig): string {
   });
 }
 
-async function writeMark(path: string): Promise<void> {
-  await makeDirectory(dirname(path));
-  await writeFile(path, '');
-  await syncDirectory(dirname(path));
-}
-
 /**
  * Controls members on hosts that vlog-dr cannot reach. It prints the exact commands for each host, and the run
  * continues once they take effect: the member's address reports the new cluster's id, and a read succeeds.
@@ -170,7 +134,7 @@ export class OperatorControl implements MemberControl {
     return false;
   }
 
-  async clear(member: MemberConfig, { runId }: RunPaths): Promise<undefined> {
+  async clear(member: MemberConfig, { runId }: Run): Promise<undefined> {
     const dataDir = usualDataDir(member);
     this.#report(member, [
       '# stop and disable the old etcd, and keep its data:',
@@ -181,7 +145,7 @@ export class OperatorControl implements MemberControl {
 
   async startFirst(
     member: MemberConfig,
-    _: RunPaths,
+    _: Run,
     { file, token }: { readonly file: string; readonly token: string },
   ): Promise<void> {
     const dataDir = usualDataDir(member);
@@ -193,7 +157,7 @@ export class OperatorControl implements MemberControl {
     ]);
   }
 
-  async startJoining(member: MemberConfig, _: RunPaths, all: readonly MemberConfig[]): Promise<void> {
+  async startJoining(member: MemberConfig, _: Run, all: readonly MemberConfig[]): Promise<void> {
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
     this.#report(member, [
       '# start etcd with an empty data directory, its previous settings, and these flags:',

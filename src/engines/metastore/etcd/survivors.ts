@@ -5,7 +5,7 @@ import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import { exists, makeDirectory } from '../../../system/durableFile.ts';
 import type { SurvivorCopy, SurvivorSource } from '../admin.ts';
 import type { EtcdCalls } from './cluster.ts';
-import { etcdctl, type NewMember, restoreSnapshot, startIsolated } from './isolated.ts';
+import { etcdctl, type NewMember, restoreSnapshot, withIsolated } from './isolated.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
 
 /** The identity of a temporary copy. No real cluster ever uses it. */
@@ -36,12 +36,9 @@ export async function copySurvivor(
   const dataDir = join(dir, 'member');
   await rm(dataDir, { recursive: true, force: true });
   await copyDirectory(name, dataDir);
-  const etcd = await startIsolated(options, calls, { ...COPY, dataDir, forced: true });
-  try {
-    await saveFrom(etcd.clientUrl, dir, options.credentials);
-  } finally {
-    await etcd.stop();
-  }
+  await withIsolated(options, calls, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
+    saveFrom(clientUrl, dir, options.credentials),
+  );
   await rm(dataDir, { recursive: true, force: true });
 }
 
@@ -62,8 +59,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
   const check = await checkSnapshotFile(join(dir, 'survivor.db'));
   const dataDir = join(dir, 'looked-at');
   await restore(join(dir, 'survivor.db'), { ...COPY, dataDir });
-  const etcd = await startIsolated(options, calls, { ...COPY, dataDir });
-  try {
+  return await withIsolated(options, calls, { ...COPY, dataDir }, async (etcd) => {
     const registers = engine.openRegisters([etcd.clientUrl]);
     const { held, problems, keys = 0 } = await readAndClose(engine, registers);
     const [{ revision }, all, ours] = await Promise.all([
@@ -80,10 +76,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       problems: [...unchecked, ...problems],
       ...held,
     };
-  } finally {
-    await etcd.stop();
-    await rm(dataDir, { recursive: true, force: true });
-  }
+  }).finally(() => rm(dataDir, { recursive: true, force: true }));
 }
 
 async function readAndClose<Registers extends Closable, Held extends object>(

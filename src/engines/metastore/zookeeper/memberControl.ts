@@ -1,20 +1,18 @@
-import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { PortError } from '../../../core/errors.ts';
-import { exists, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
-import { replaceFile } from '../../../system/files.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
-import { endProcess, processIn, processState, startInBackground } from '../../../system/processes.ts';
+import { exists, makeDirectory } from '../../../system/durableFile.ts';
+import type { LocalProcesses } from '../../../system/localProcesses.ts';
+import type { Reporter } from '../../../system/ports.ts';
+import { clearMember, type Run } from '../workDir.ts';
 import { createVersionDir, VERSION_DIR } from './dataDirectory.ts';
 import { findZooKeeper, javaArguments } from './server.ts';
 
-export interface Run {
-  readonly runId: string;
-  readonly dir: string;
-  /** The data directory with which every member of the new ensemble starts. */
-  readonly seed: string;
+/** The data directory with which every member of the run's new ensemble starts. */
+export function seedDir({ dir }: Run): string {
+  return join(dir, 'recovered');
 }
 
 /** Acts on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the operator does. */
@@ -31,39 +29,28 @@ export interface MemberControl {
   replace(member: ZooKeeperMemberConfig, run: Run): Promise<string | undefined>;
 }
 
-export interface LocalOptions {
-  readonly localRunDir: string;
-  readonly maxBufferBytes?: number | undefined;
-  readonly clock: Clock;
-}
-
 export class LocalControl implements MemberControl {
   readonly whose = 'tool';
   readonly patienceMs = 120_000;
-  readonly #options: LocalOptions;
+  readonly #processes: LocalProcesses;
+  readonly #maxBufferBytes: number | undefined;
 
-  constructor(options: LocalOptions) {
-    this.#options = options;
+  constructor(processes: LocalProcesses, maxBufferBytes: number | undefined) {
+    this.#processes = processes;
+    this.#maxBufferBytes = maxBufferBytes;
   }
 
-  async hasEnded(member: ZooKeeperMemberConfig): Promise<boolean> {
-    return (await processState(await processIn(this.#processFile(member)))) === 'gone';
+  async hasEnded({ name }: ZooKeeperMemberConfig): Promise<boolean> {
+    return (await this.#processes.state(name)) === 'gone';
   }
 
-  async replace(member: ZooKeeperMemberConfig, { runId, dir, seed }: Run): Promise<string | undefined> {
+  async replace(member: ZooKeeperMemberConfig, run: Run): Promise<string | undefined> {
     const { name, dataDir, myid } = member;
     if (dataDir === undefined) throw new Error(`no data directory is configured for ${name}`);
     const current = join(dataDir, VERSION_DIR);
-    const old = `${current}.${runId}.old`;
-    // This marker keeps a resumed run from mistaking the new data for the old.
-    const cleared = join(dir, `${name}.cleared`);
+    const seed = seedDir(run);
     await makeDirectory(dataDir);
-    if (!(await exists(cleared))) {
-      await this.#stop(member);
-      if ((await exists(current)) && !(await exists(old))) await rename(current, old);
-      await syncDirectory(dataDir);
-      await replaceFile(cleared, '');
-    }
+    const old = await clearMember(run, { name, data: current, stop: () => this.#processes.stop(name) });
     if (!(await exists(current))) {
       const names = await readdir(join(seed, VERSION_DIR));
       await createVersionDir(
@@ -73,29 +60,16 @@ export class LocalControl implements MemberControl {
     }
     if (!(await exists(join(dataDir, 'myid')))) await writeFile(join(dataDir, 'myid'), `${myid}\n`);
     if (await this.hasEnded(member)) await this.#start(member);
-    return (await exists(old)) ? old : undefined;
+    return old;
   }
 
-  #processFile({ name }: ZooKeeperMemberConfig): string {
-    return join(this.#options.localRunDir, `${name}.json`);
-  }
-
-  async #stop(member: ZooKeeperMemberConfig): Promise<void> {
-    const identity = await processIn(this.#processFile(member));
-    if (identity !== undefined) await endProcess(identity, this.#options.clock);
-    await rm(this.#processFile(member), { force: true });
-  }
-
-  async #start(member: ZooKeeperMemberConfig): Promise<void> {
-    const { localRunDir, maxBufferBytes } = this.#options;
+  async #start({ name, configFile = '' }: ZooKeeperMemberConfig): Promise<void> {
     const installed = await findZooKeeper();
-    const args = javaArguments(installed, member.configFile ?? '', { maxBufferBytes });
-    const output = join(localRunDir, `${member.name}.output.txt`);
-    await makeDirectory(localRunDir);
-    if (await startInBackground(installed.java, args, { file: this.#processFile(member), output })) return;
+    const args = javaArguments(installed, configFile, { maxBufferBytes: this.#maxBufferBytes });
+    if (await this.#processes.start(name, installed.java, args)) return;
     throw new PortError('unavailable', {
-      subject: `ZooKeeper ${member.name}`,
-      message: `the process exited during startup. Its output is in ${output}`,
+      subject: `ZooKeeper ${name}`,
+      message: `the process exited during startup. Its output is in ${this.#processes.output(name)}`,
     });
   }
 }
@@ -115,7 +89,8 @@ export class OperatorControl implements MemberControl {
     return false;
   }
 
-  async replace(member: ZooKeeperMemberConfig, { runId, seed }: Run): Promise<undefined> {
+  async replace(member: ZooKeeperMemberConfig, run: Run): Promise<undefined> {
+    const [runId, seed] = [run.runId, seedDir(run)];
     // The default is that of the Debian package.
     const { name, address, dataDir = '/var/lib/zookeeper', location } = member;
     if (this.#printed.has(name)) return;

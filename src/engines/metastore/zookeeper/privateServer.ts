@@ -1,13 +1,9 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
-import { PortError } from '../../../core/errors.ts';
 import type { ZooKeeperServer } from '../../../log/zookeeper/address.ts';
 import { readServerStatus } from '../../../log/zookeeper/serverStatus.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { pollUntil } from '../../../system/retry.ts';
-import { MARK, record } from '../etcd/isolated.ts';
+import { withPrivateProcess } from '../privateProcess.ts';
 import { findZooKeeper, prepareZooKeeperServer } from './server.ts';
 
 export interface PrivateServer {
@@ -26,10 +22,7 @@ export interface PrivateServerOptions {
 /** Loading a large snapshot takes minutes. A server that cannot load its data exits instead. */
 const STARTING = { forMs: 600_000, everyMs: 100 };
 
-/**
- * Runs a standalone server on `dataDir` while `use` runs. It listens on a private loopback port, so that no client or
- * old member can reach it. The process is recorded in a file, so that the next vlog-dr can stop it if this one is killed.
- */
+/** Runs a standalone server on `dataDir` while `use` runs. */
 export async function withPrivateServer<T>(
   { clock, maxBufferBytes, signal }: PrivateServerOptions,
   dataDir: string,
@@ -43,35 +36,20 @@ export async function withPrivateServer<T>(
     maxBufferBytes,
     isHeapSmall: false,
   });
-  const child = spawn(installed.java, args, {
-    stdio: ['ignore', 'ignore', 'pipe'],
-    signal,
-    killSignal: 'SIGKILL',
-  });
-  let output = '';
-  let hasExited = false;
-  child.stderr.on('data', (chunk) => {
-    output = `${output}${chunk}`.slice(-20_000);
-  });
-  const exited = once(child, 'close')
-    .catch(() => undefined)
-    .then(() => (hasExited = true));
-  try {
-    await record(`${dataDir}${MARK}`, child);
-    const read = () => readServerStatus(address, { timeoutMs: 1_000 });
-    const status = await pollUntil(clock, STARTING, read, ({ state }) => state === 'serving' || hasExited);
-    if (status.state === 'serving') return await use({ address, zxid: status.zxid });
-    const reason = output.match(/^[\w.$]*(Exception|Error)\b.*$/m)?.[0] ?? output.trim().split('\n').at(-1);
-    throw new PortError('unavailable', {
-      subject: 'ZooKeeper on a copy',
-      message: `failed to start. ${reason ?? ''}`.trim(),
-      isTransient: false,
-    });
-  } finally {
+  const server = {
+    product: 'ZooKeeper',
+    dataDir,
+    program: installed.java,
+    args,
     // The server has synced every write that it acknowledged.
-    child.kill('SIGKILL');
-    await exited;
-    await rm(`${dataDir}${MARK}`, { force: true });
-    await rm(`${dataDir}.cfg`, { force: true });
-  }
+    stopSignal: 'SIGKILL',
+    signal,
+    starting: STARTING,
+    probe: async () => {
+      const status = await readServerStatus(address, { timeoutMs: 1_000 });
+      return status.state === 'serving' ? { address, zxid: status.zxid } : undefined;
+    },
+    explain: (output: string) => output.match(/^[\w.$]*(Exception|Error)\b.*$/m)?.[0],
+  } as const;
+  return await withPrivateProcess(clock, server, use).finally(() => rm(`${dataDir}.cfg`, { force: true }));
 }

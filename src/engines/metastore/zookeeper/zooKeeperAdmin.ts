@@ -1,4 +1,3 @@
-import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import type { ZooKeeperMetaStoreConfig } from '../../../config/schema/metaStore.ts';
@@ -14,7 +13,7 @@ import {
 import { parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
 import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { exists } from '../../../system/durableFile.ts';
-import { replaceFile } from '../../../system/files.ts';
+import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type {
@@ -25,9 +24,9 @@ import type {
   SurvivorContents,
   SurvivorSource,
 } from '../admin.ts';
-import { sweep } from '../etcd/isolated.ts';
+import { markOpened, WorkDir } from '../workDir.ts';
 import { chooseEpoch, createSeed, listStateFiles } from './dataDirectory.ts';
-import { LocalControl, type MemberControl, OperatorControl, type Run } from './memberControl.ts';
+import { LocalControl, type MemberControl, OperatorControl, seedDir } from './memberControl.ts';
 import { type PrivateServer, withPrivateServer } from './privateServer.ts';
 import {
   copyDataDirectory,
@@ -52,8 +51,6 @@ export interface ZooKeeperAdminOptions {
 /** This znode holds the token of the recovery that created the ensemble. It serves as a cluster id. */
 const TOKEN_PATH = '/ensemble';
 const ELECTION = { forMs: 10_000, everyMs: 200 };
-/** This marker file shows that the run's ensemble has served. From then on, the members' data is newer than the seed. */
-const OPENED = 'opened';
 /** A private server that has just started may need longer than a production ensemble. */
 const COPY_TIMEOUT_MS = 30_000;
 const HOLDS_LOGLETS =
@@ -71,7 +68,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   readonly #configs: readonly ZooKeeperMemberConfig[];
   readonly #control: MemberControl;
   readonly #closing = new AbortController();
-  #swept: Promise<void> | undefined;
+  readonly #work: WorkDir;
 
   constructor(options: ZooKeeperAdminOptions) {
     const { config, clock, reporter } = options;
@@ -82,7 +79,8 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     this.#control =
       localRunDir === undefined
         ? new OperatorControl(reporter)
-        : new LocalControl({ localRunDir, maxBufferBytes, clock });
+        : new LocalControl(new LocalProcesses(localRunDir, clock), maxBufferBytes);
+    this.#work = new WorkDir(options);
     // The membership never changes, so the peer ports are not needed. The client address identifies a member.
     this.members = this.#configs.map(({ name, address, dataDir, location }) => ({
       name,
@@ -107,16 +105,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
 
   async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
     const dirs = this.#control.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
-    const runIds = (await readdir(this.#options.workDir).catch(() => [])).filter(
-      (name) => !name.startsWith('look-'),
-    );
-    for (const run of runIds
-      .sort()
-      .reverse()
-      .map((runId) => this.#run(runId))) {
-      if (await exists(join(run.dir, OPENED))) break;
-      if (!(await exists(run.seed))) continue;
-      dirs.push(run.seed);
+    for await (const run of this.#work.unfinished()) {
+      if (!(await exists(seedDir(run)))) continue;
+      dirs.push(seedDir(run));
       break;
     }
     const found: SurvivorSource[] = [];
@@ -145,10 +136,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       await copyDataDirectory(original, this.#copyDir(keep.runId, source));
       original = this.#copyDir(keep.runId, source);
     }
-    const scratch = join(this.#options.workDir, `look-${process.pid}`);
-    await this.#sweepOnce();
-    await rm(scratch, { recursive: true, force: true });
-    try {
+    return await this.#work.withScratch('copy', async (scratch) => {
       await copyDataDirectory(original, scratch);
       return await this.#withServer(scratch, async (options, { zxid }) => {
         const reverted = await revertUnconfirmed(options);
@@ -157,18 +145,16 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
         if (!(await holdsLoglets(options, this.#options.logletUrl))) return { ...contents, problems };
         return { ...contents, sound: false, problems: [...problems, HOLDS_LOGLETS] };
       });
-    } finally {
-      await rm(scratch, { recursive: true, force: true });
-    }
+    });
   }
 
   async isolated<T>(
     { runId, token, from }: NewCluster,
     use: (registers: MetaStore) => Promise<T>,
   ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }> {
-    await this.#sweepOnce();
-    const { dir, seed } = this.#run(runId);
-    const dataDir = join(dir, 'isolated');
+    await this.#work.sweepOnce();
+    const run = this.#work.run(runId);
+    const [dataDir, seed] = [join(run.dir, 'isolated'), seedDir(run)];
     if (from !== undefined) await copyDataDirectory(this.#copyDir(runId, from), dataDir);
     const { value, zxid } = await this.#withServer(dataDir, async (options) => {
       const [session, store] = [new ZooKeeperSession(options), new ZooKeeperMetaStore(options)];
@@ -210,7 +196,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     member: MemberConfig,
     to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
   ): Promise<StartedMember> {
-    const run = this.#run(to.runId);
+    const run = this.#work.run(to.runId);
     const replaced = [...to.through, member];
     const findWaiting = async () =>
       (await Promise.all(replaced.map((one) => this.#observe(one)))).filter(
@@ -235,8 +221,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
           subject: `ZooKeeper ${late.name}`,
           message: `it does not serve the new data at ${late.clientUrl} (${late.detail ?? 'it serves other data'})`,
         });
-      await replaceFile(join(run.dir, OPENED), '');
-      await rm(join(run.dir, 'isolated'), { recursive: true, force: true });
+      await markOpened(run);
     }
     return { name: member.name, ...omitUndefined({ movedTo }) };
   }
@@ -311,21 +296,11 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return withPrivateServer(options, dataDir, (server) => use(optionsForCopy(patient, server), server));
   }
 
-  #run(runId: string): Run {
-    const dir = join(this.#options.workDir, runId);
-    return { runId, dir, seed: join(dir, 'recovered') };
-  }
-
   #copyDir(runId: string, { origin, name }: SurvivorSource): string {
     return join(
-      this.#run(runId).dir,
+      this.#work.run(runId).dir,
       'copies',
       `${origin}-${name}`.replace(/[^A-Za-z0-9.-]+/g, '_').slice(-200),
     );
-  }
-
-  #sweepOnce(): Promise<void> {
-    this.#swept ??= sweep(this.#options, this.#options.workDir);
-    return this.#swept;
   }
 }

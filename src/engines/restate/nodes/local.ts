@@ -3,15 +3,9 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { DrError, PortError } from '../../../core/errors.ts';
 import { exists, syncDirectory } from '../../../system/durableFile.ts';
+import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Clock } from '../../../system/ports.ts';
-import {
-  endProcess,
-  isProgram,
-  processIn,
-  processState,
-  programInPath,
-  startInBackground,
-} from '../../../system/processes.ts';
+import { isProgram, programInPath } from '../../../system/processes.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import { readMarker } from '../observe/marker.ts';
@@ -27,29 +21,25 @@ interface LocalNode extends NodeLocation {
   readonly configFile?: string;
 }
 
-interface LocalControlOptions {
-  /** Holds a `<name>.json` for each node, which identifies the process that was started last. */
-  readonly runDir: string;
-  readonly clock: Clock;
-}
-
 /** Controls nodes that are processes on this machine, each started with its own Restate configuration file. */
 export class LocalNodeControl implements NodeControl {
   readonly controlledBy = 'tool';
   readonly locations: readonly LocalNode[];
-  readonly #options: LocalControlOptions;
+  readonly #processes: LocalProcesses;
+  readonly #clock: Clock;
 
-  constructor(locations: readonly LocalNode[], options: LocalControlOptions) {
+  constructor(
+    locations: readonly LocalNode[],
+    { runDir, clock }: { readonly runDir: string; readonly clock: Clock },
+  ) {
     this.locations = locations;
-    this.#options = options;
+    this.#processes = new LocalProcesses(runDir, clock);
+    this.#clock = clock;
   }
 
   async stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void> {
-    const identity = await processIn(this.#file(node));
     // A node that has lost its metadata store waits for the store before it exits.
-    const graceMs = how === 'in order' ? GRACE_MS : 0;
-    if (identity !== undefined) await endProcess(identity, this.#options.clock, graceMs);
-    await rm(this.#file(node), { force: true });
+    await this.#processes.stop(node.name, how === 'in order' ? GRACE_MS : 0);
     const holder = node.dataDir && (await findLockHolder(ownDirectory(node.dataDir, node.name)));
     if (typeof holder === 'number')
       throw new PortError('unavailable', {
@@ -100,18 +90,12 @@ export class LocalNodeControl implements NodeControl {
   }
 
   async start(node: NodeLocation): Promise<void> {
-    if ((await processState(await processIn(this.#file(node)))) === 'gone') await this.#spawn(node);
-    if (
-      await pollUntil(
-        this.#options.clock,
-        STARTING,
-        async () => (await connectTo(node.address)) === 'accepted',
-      )
-    )
-      return;
+    if ((await this.#processes.state(node.name)) === 'gone') await this.#spawn(node);
+    const isListening = async () => (await connectTo(node.address)) === 'accepted';
+    if (await pollUntil(this.#clock, STARTING, isListening)) return;
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
-      message: `the node was started but is not listening; see its output in ${this.#output(node)}`,
+      message: `the node was started but is not listening; see its output in ${this.#processes.output(node.name)}`,
     });
   }
 
@@ -126,17 +110,7 @@ export class LocalNodeControl implements NodeControl {
         message: `No configuration file is set for Restate node ${node.name}. The node was not started.`,
         hint: 'Add `configFile` to its entry in `nodes`.',
       });
-    await mkdir(this.#options.runDir, { recursive: true });
-    const files = { file: this.#file(node), output: this.#output(node) };
-    await startInBackground(await serverProgram(), ['-c', configFile, '--no-logo'], files);
-  }
-
-  #file({ name }: NodeLocation): string {
-    return join(this.#options.runDir, `${name}.json`);
-  }
-
-  #output({ name }: NodeLocation): string {
-    return join(this.#options.runDir, `${name}.output.txt`);
+    await this.#processes.start(node.name, await serverProgram(), ['-c', configFile, '--no-logo']);
   }
 }
 

@@ -1,0 +1,84 @@
+import { readdir, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { exists, syncDirectory } from '../../system/durableFile.ts';
+import { replaceFileAt } from '../../system/files.ts';
+import type { Clock } from '../../system/ports.ts';
+import { sweep } from './privateProcess.ts';
+
+/** One recovery, and the directory of its copies and markers. */
+export interface Run {
+  readonly runId: string;
+  readonly dir: string;
+}
+
+/** This marker shows that the run's cluster has served. From then on, the members' data is newer than the run's copies. */
+const OPENED = 'opened';
+const SCRATCH = 'look-';
+
+/** The directory in which recoveries of a MetaStore keep their copies, one subdirectory for each run. */
+export class WorkDir {
+  readonly #dir: string;
+  readonly #clock: Clock;
+  #swept: Promise<void> | undefined;
+
+  constructor({ workDir, clock }: { readonly workDir: string; readonly clock: Clock }) {
+    this.#dir = workDir;
+    this.#clock = clock;
+  }
+
+  run(runId: string): Run {
+    return { runId, dir: join(this.#dir, runId) };
+  }
+
+  sweepOnce(): Promise<void> {
+    this.#swept ??= sweep(this.#clock, this.#dir);
+    return this.#swept;
+  }
+
+  /** Provides the path of a directory that does not exist yet, and removes it afterwards. */
+  async withScratch<T>(name: string, use: (dir: string) => Promise<T>): Promise<T> {
+    const dir = join(this.#dir, `${SCRATCH}${process.pid}-${name}`);
+    await this.sweepOnce();
+    // A killed process may have left this directory behind, and in a container every process gets the same pid.
+    await rm(dir, { recursive: true, force: true });
+    try {
+      return await use(dir);
+    } finally {
+      await rm(dir, { recursive: true, force: true });
+    }
+  }
+
+  /** Yields the runs since the last one that opened its cluster, newest first. */
+  async *unfinished(): AsyncIterable<Run> {
+    const runIds = (await readdir(this.#dir).catch(() => [])).filter((name) => !name.startsWith(SCRATCH));
+    for (const runId of runIds.sort().reverse()) {
+      if (await exists(join(this.#dir, runId, OPENED))) return;
+      yield this.run(runId);
+    }
+  }
+}
+
+/** Also deletes the isolated member's directory, which is large. The run has saved the same data. */
+export async function markOpened({ dir }: Run): Promise<void> {
+  await replaceFileAt(join(dir, OPENED), '');
+  await rm(join(dir, 'isolated'), { recursive: true, force: true });
+}
+
+/**
+ * Stops a member and moves its data to `<data>.<run>.old`, once in each run. The marker `<name>.cleared` keeps a resumed run
+ * from mistaking the new data for the old. Returns the location of the old data, if there was any.
+ */
+export async function clearMember(
+  { runId, dir }: Run,
+  member: { readonly name: string; readonly data: string; stop(): Promise<void> },
+): Promise<string | undefined> {
+  const mark = join(dir, `${member.name}.cleared`);
+  const old = `${member.data}.${runId}.old`;
+  if (!(await exists(mark))) {
+    await member.stop();
+    if ((await exists(member.data)) && !(await exists(old))) await rename(member.data, old);
+    if (await exists(old)) await syncDirectory(dirname(old));
+    await replaceFileAt(mark, '');
+  }
+  return (await exists(old)) ? old : undefined;
+}
