@@ -60,6 +60,14 @@ export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effec
   });
 }
 
+/** The error for a register that a MetaStore does not accept. */
+export function tooLarge(limit: RegisterLimit, logId: LogId, sizeBytes: number, why: string): DrError {
+  return new DrError('E_CHAIN_TOO_LARGE', {
+    message: `The chain of log ${logId} is too large for ${metaStoreTraits(limit.of).product}: ${sizeBytes} bytes (${why}). ${describeWaysForward(limit)} The register was not changed.`,
+    context: { logId, sizeBytes },
+  });
+}
+
 /** The remedies that keep every entry. Trimming also makes room, but it deletes entries. */
 export function describeWaysForward({ of }: RegisterLimit): string {
   return of === 'http'

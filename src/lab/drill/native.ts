@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { openLog } from '../../engines/connection.ts';
 import { silentReporter } from '../../system/ports.ts';
+import { pollUntil } from '../../system/retry.ts';
 import { type AckedEntry, parseAcked, verifyAcked } from '../../verbs/verify/acked.ts';
 import { paths } from '../sandbox/layout.ts';
 import { runLoad } from '../sandbox/load.ts';
@@ -142,13 +143,13 @@ async function acknowledgement<T>(
   load: BackgroundLoad,
   wanted: (all: Awaited<ReturnType<typeof acknowledged>>) => T | undefined | false,
 ): Promise<T | undefined> {
-  for (;;) {
-    const isLast = !load.isRunning();
-    const found = wanted(await acknowledged(scene));
-    if (found !== undefined && found !== false) return found;
-    if (isLast) return undefined;
-    await scene.app.clock.sleep(POLL_MS, scene.app.signal);
-  }
+  const { clock, signal } = scene.app;
+  const read = async () => ({
+    isLast: !load.isRunning(),
+    found: wanted(await acknowledged(scene)) || undefined,
+  });
+  const isDone = ({ isLast, found }: Awaited<ReturnType<typeof read>>) => isLast || found !== undefined;
+  return (await pollUntil(clock, { everyMs: POLL_MS, signal }, read, isDone)).found;
 }
 
 interface BackgroundLoad {

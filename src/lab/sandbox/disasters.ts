@@ -15,6 +15,7 @@ import { freePorts } from '../../system/network.ts';
 import { withMethods } from '../../system/ports.ts';
 import { paths, type Sandbox, urlOf } from './layout.ts';
 import { type SandboxAccess, startLogServerMember, startMetaStoreMember } from './members.ts';
+import { METASTORES } from './metaStores.ts';
 import { answers, killProcess, startProcess } from './processes.ts';
 import type { CopiedMetaStore, Corrupted, Stranded } from './results.ts';
 
@@ -142,13 +143,12 @@ export async function restoreCopy(access: SandboxAccess): Promise<void> {
 }
 
 function assertFileStore({ state }: Sandbox): void {
-  if (state.metaStore.kind === 'file') return;
+  const { kind } = state.metaStore;
+  const hint = METASTORES[kind === 'builtin' ? 'etcd' : kind].copyHint;
+  if (hint === undefined) return;
   throw new DrError('E_USAGE', {
     message: 'Only a `file` MetaStore can be copied this way. Nothing was done.',
-    hint:
-      state.metaStore.kind === 'zookeeper'
-        ? 'For ZooKeeper, copy the data directory of a stopped member, and pass the copy to `vlog-dr force-new-cluster --data-dir DIR`.'
-        : 'For etcd, run `etcdctl snapshot save copy.db`, and then `vlog-dr force-new-cluster --snapshot copy.db`.',
+    hint,
   });
 }
 

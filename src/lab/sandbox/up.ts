@@ -13,22 +13,19 @@ import { exists, makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
 import { freePorts } from '../../system/network.ts';
 import type { App } from '../../verbs/app.ts';
-import { describeEtcdMember, etcdProgram } from './etcd.ts';
 import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from './layout.ts';
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';
+import { configureMetaStore, METASTORES, type MetaStoreKind } from './metaStores.ts';
 import type { SandboxState, SandboxStatus } from './results.ts';
 import { sandboxStatus, startMembers, stopSandbox, wipeMembers } from './verbs.ts';
-import { describeZooKeeperMember, designEnsemble, ensembleUrl } from './zookeeper.ts';
-
-/** The smallest etcd cluster that survives the loss of one member. */
-export const ETCD_MEMBERS = 3;
+import { designEnsemble, ensembleUrl } from './zookeeper.ts';
 
 export interface UpRequest {
   readonly dir: string;
   readonly servers: number;
   readonly zones: number;
   readonly logs: number;
-  readonly metaStore: 'file' | 'etcd' | 'zookeeper';
+  readonly metaStore: MetaStoreKind;
   /** Whether to start an ensemble for ZooKeeper loglets. */
   readonly zookeeper?: boolean;
   readonly repository?: string;
@@ -55,13 +52,16 @@ export async function upSandbox(app: App, request: UpRequest): Promise<SandboxSt
  */
 export async function makeSandbox(
   app: App,
-  request: { readonly dir: string; readonly metaStore: string } & Pick<UpRequest, 'zookeeper' | 'madeWith'>,
+  request: { readonly dir: string; readonly metaStore: MetaStoreKind | 'builtin' } & Pick<
+    UpRequest,
+    'zookeeper' | 'madeWith'
+  >,
   engine: { design(): Promise<SandboxState>; start(sandbox: Sandbox): Promise<void> },
 ): Promise<SandboxStatus> {
   const dir = resolve(request.dir);
   if (await exists(paths.state(dir))) return await restartSandbox(app, dir, request.madeWith);
-  if (request.metaStore === 'etcd') await etcdProgram();
-  if (request.metaStore === 'zookeeper' || request.zookeeper) await findZooKeeper();
+  if (request.metaStore !== 'builtin') await METASTORES[request.metaStore].requireProgram?.();
+  if (request.zookeeper) await findZooKeeper();
   await assertEmpty(dir);
   const sandbox: Sandbox = { dir, state: await engine.design() };
   await saveSandbox(sandbox);
@@ -157,8 +157,7 @@ function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): v
 }
 
 async function designSandbox(app: App, request: UpRequest): Promise<SandboxState> {
-  const free = await freePorts(request.servers + 2 * ETCD_MEMBERS);
-  const ports = free.slice(0, request.servers);
+  const ports = await freePorts(request.servers);
   return {
     schemaVersion: 1,
     name: 'sandbox',
@@ -168,26 +167,12 @@ async function designSandbox(app: App, request: UpRequest): Promise<SandboxState
       port,
       location: `local/z${(index % request.zones) + 1}/r${index + 1}`,
     })),
-    metaStore:
-      request.metaStore === 'zookeeper'
-        ? { kind: 'zookeeper', members: await designEnsemble('m') }
-        : designMetaStore(request.metaStore, free.slice(request.servers)),
+    metaStore: await METASTORES[request.metaStore].design(),
     ...(request.zookeeper && { zookeeper: { members: await designEnsemble('zk') } }),
     ...(request.repository === undefined ? {} : { repository: request.repository }),
     logs: Array.from({ length: request.logs }, (_, index) => String(index + 1)),
     ...(request.madeWith && { madeWith: { ...request.madeWith } }),
   };
-}
-
-export function designMetaStore(kind: 'file' | 'etcd', ports: readonly number[]): SandboxState['metaStore'] {
-  const [port = 0] = ports;
-  if (kind === 'file') return { kind, members: [{ id: 'm1', port }] };
-  const members = Array.from({ length: ETCD_MEMBERS }, (_, index) => ({
-    id: `m${index + 1}`,
-    port: ports[index * 2] ?? 0,
-    peerPort: ports[index * 2 + 1] ?? 0,
-  }));
-  return { kind, members };
 }
 
 async function assertEmpty(dir: string): Promise<void> {
@@ -221,15 +206,10 @@ const TIMEOUTS = { requestMs: 2_000, appendMs: 15_000, suspectMs: 1_500 } as con
 /** Returns the contents of `DIR/vlog-dr.yaml`, which every command accepts as `--config`. */
 function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
   const { s3, snapshots, ...loglets } = policy;
+  const zones = [...new Set(state.logServers.map(({ location }) => zoneOf(location)))];
   return stringify({
     cluster: { name: state.name, id: state.clusterId },
-    metaStore: {
-      kind: state.metaStore.kind,
-      ...(state.metaStore.kind === 'zookeeper'
-        ? { url: ensembleUrl(state.metaStore.members) }
-        : { endpoints: state.metaStore.members.map((member) => urlOf(member.port)) }),
-      ...localMembers(state),
-    },
+    metaStore: configureMetaStore(state.metaStore, zones),
     logServers: state.logServers.map(({ id, port, location }) => ({ id, url: urlOf(port), location })),
     ...(state.zookeeper && { zookeeper: { url: ensembleUrl(state.zookeeper.members) } }),
     ...(state.repository === undefined
@@ -239,20 +219,4 @@ function sandboxConfig(state: SandboxState, policy: SandboxPolicy): string {
     timeouts: TIMEOUTS,
     stateDir: 'state',
   });
-}
-
-/**
- * Lists the local members, so that `force-new-cluster` can run the steps that operators would have to run on real
- * hosts.
- */
-function localMembers({ metaStore, logServers }: SandboxState) {
-  if (metaStore.kind !== 'etcd' && metaStore.kind !== 'zookeeper') return {};
-  const zones = [...new Set(logServers.map(({ location }) => zoneOf(location)))];
-  return {
-    members: metaStore.members.map((member, index) => ({
-      ...('electionPort' in member ? describeZooKeeperMember(member, index) : describeEtcdMember(member)),
-      location: zones[index % zones.length],
-    })),
-    localRunDir: 'run',
-  };
 }

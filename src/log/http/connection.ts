@@ -1,6 +1,6 @@
 import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { omitUndefined } from '../../core/compare.ts';
-import { DrError, PortError } from '../../core/errors.ts';
+import { DrError, isFailure, PortError } from '../../core/errors.ts';
 import { errorCodes, isOverheard, NOT_SENT, parseSocketPath, tlsFailure } from '../../system/network.ts';
 
 /** How a client authenticates itself and verifies the server. `ca`, `cert` and `key` are in PEM format. */
@@ -174,7 +174,7 @@ function createConnector(
 
 /** Classifies a failed request for the caller. Only a failed connect guarantees that the request had no effect. */
 export function toFailure(call: Call, error: unknown): PortError | DrError {
-  if (error instanceof PortError || error instanceof DrError) return error;
+  if (isFailure(error)) return error;
   const { subject } = call;
   const message = error instanceof Error ? error.message || error.name : String(error);
   const tls = tlsFailure(errorCodes(error));

@@ -11,8 +11,9 @@ import { freePorts } from '../../../system/network.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
+import { METASTORES } from '../metaStores.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';
-import { designMetaStore, ETCD_MEMBERS, type MadeWith, makeSandbox } from '../up.ts';
+import { type MadeWith, makeSandbox } from '../up.ts';
 import { nodeConfig, nodeConfigPath, restateSandbox, restateSandboxConfig } from './members.ts';
 import { readChains } from './settle.ts';
 
@@ -53,7 +54,7 @@ function nodesOf({ logServers, metaStore }: SandboxState) {
 }
 
 async function design(app: App, request: RestateUpRequest): Promise<SandboxState> {
-  const free = await freePorts(3 * request.nodes + 1 + request.metadataNodes + 2 * ETCD_MEMBERS);
+  const free = await freePorts(3 * request.nodes + 1 + request.metadataNodes);
   const take = () => free.shift() ?? 0;
   const named = (letter: string, length: number) =>
     Array.from({ length }, (_, index) => `${letter}${index + 1}`);
@@ -69,7 +70,7 @@ async function design(app: App, request: RestateUpRequest): Promise<SandboxState
     },
     metaStore:
       request.metaStore === 'etcd'
-        ? designMetaStore('etcd', free)
+        ? await METASTORES.etcd.design()
         : { kind: 'builtin', members: named('m', request.metadataNodes).map((id) => ({ id, port: take() })) },
     ...(request.repository === undefined ? {} : { repository: request.repository }),
     ...(request.s3 && { s3: request.s3 }),

@@ -1,13 +1,13 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
-import { DrError, PortError } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
   assertRoom,
-  describeWaysForward,
   encodeWithin,
   type RegisterLimit,
   requiredRoom,
+  tooLarge,
 } from '../../../core/registerSize.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { holds, orDamaged } from '../sameCluster.ts';
@@ -73,7 +73,7 @@ export class EtcdMetaStore implements MetaStore {
     const sizeBytes = Buffer.byteLength(text);
     this.#registers.assertBelongs(chain.clusterId, this.#options.clusterId);
     if (sizeBytes > this.#limit.bytes)
-      throw this.#tooLarge(logId, sizeBytes, `the limit is ${this.#limit.bytes}`);
+      throw tooLarge(this.#limit, logId, sizeBytes, `the limit is ${this.#limit.bytes}`);
     try {
       return await compareAndSet(this.#registers, expected, { chain, text });
     } catch (error) {
@@ -130,14 +130,7 @@ export class EtcdMetaStore implements MetaStore {
   /** etcd does not report its limit, so the configured one may be too high. */
   #throwIfTooLarge(error: unknown, logId: LogId, sizeBytes: number): void {
     if (error instanceof EtcdError && error.reason === 'tooLarge')
-      throw this.#tooLarge(logId, sizeBytes, 'etcd refused it');
-  }
-
-  #tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {
-    return new DrError('E_CHAIN_TOO_LARGE', {
-      message: `The chain of log ${logId} is too large for etcd: ${sizeBytes} bytes (${why}). ${describeWaysForward(this.#limit)} The register was not changed.`,
-      context: { logId, sizeBytes },
-    });
+      throw tooLarge(this.#limit, logId, sizeBytes, 'etcd refused it');
   }
 }
 

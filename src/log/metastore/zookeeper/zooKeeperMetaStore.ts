@@ -1,12 +1,7 @@
 import type { Chain, ChainIdentity } from '../../../core/chain.ts';
-import { attempt, DrError, isPortError } from '../../../core/errors.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import {
-  assertRoom,
-  describeWaysForward,
-  encodeWithin,
-  type RegisterLimit,
-} from '../../../core/registerSize.ts';
+import { assertRoom, encodeWithin, type RegisterLimit, tooLarge } from '../../../core/registerSize.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { formatServer } from '../../zookeeper/address.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
@@ -94,7 +89,7 @@ export class ZooKeeperMetaStore implements MetaStore {
     const sizeBytes = Buffer.byteLength(text);
     this.#registers.assertBelongs(chain.clusterId);
     if (sizeBytes > this.#limit.bytes)
-      throw this.#tooLarge(logId, sizeBytes, `the limit is ${this.#limit.bytes}`);
+      throw tooLarge(this.#limit, logId, sizeBytes, `the limit is ${this.#limit.bytes}`);
     await this.#splitGuard.assertOneCluster();
     return await compareAndSet(this.#registers, expected, { chain, text });
   }
@@ -113,7 +108,12 @@ export class ZooKeeperMetaStore implements MetaStore {
     for (let drops = 0; isPortError(await attempt(() => probe(fullBytes), 'outcomeUnknown')); drops += 1) {
       await prepare(() => probe(0));
       if (drops > 0)
-        throw this.#tooLarge(logId, sizeBytes, 'the server drops the connection on a request of that size');
+        throw tooLarge(
+          this.#limit,
+          logId,
+          sizeBytes,
+          'the server drops the connection on a request of that size',
+        );
     }
     this.#registers.decode(logId, stored?.text);
   }
@@ -160,12 +160,5 @@ export class ZooKeeperMetaStore implements MetaStore {
       data: new Uint8Array(bytes),
     };
     await this.#session.multi([write, FAILING_CHECK]);
-  }
-
-  #tooLarge(logId: LogId, sizeBytes: number, why: string): DrError {
-    return new DrError('E_CHAIN_TOO_LARGE', {
-      message: `The chain of log ${logId} is too large for ZooKeeper: ${sizeBytes} bytes (${why}). ${describeWaysForward(this.#limit)} The register was not changed.`,
-      context: { logId, sizeBytes },
-    });
   }
 }

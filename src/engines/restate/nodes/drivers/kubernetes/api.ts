@@ -12,7 +12,7 @@ import {
   type V1Status,
 } from '@kubernetes/client-node';
 import type { KubernetesTarget } from '../../../../../config/config.ts';
-import { DrError, isPortError, PortError, type PortFailure } from '../../../../../core/errors.ts';
+import { DrError, ignorePortError, PortError, type PortFailure } from '../../../../../core/errors.ts';
 import { COMMAND_TIMEOUT_MS, type Outcome } from '../runner.ts';
 
 /** The part of a WebSocket that we use. The client's own type comes from a package without declarations. */
@@ -209,12 +209,7 @@ function statusMessage({ code, body }: ApiException<unknown>): string {
 }
 
 async function ifFound<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (error) {
-    if (isPortError(error, 'notFound')) return undefined;
-    throw error;
-  }
+  return await ignorePortError(() => request, 'notFound');
 }
 
 /** Returns `null` if the connection broke before the command ended. */
