@@ -116,6 +116,7 @@ describe('seeds that once failed', () => {
     ['long', 130870],
     ['advice', 154720],
     ['striped-advice', 6850],
+    ['striped-chores', 10709],
   ])('%s %i violates no invariant when the operator follows advice', async (profile, seed) => {
     expect((await runSeed(profile, seed, { change: advised })).violations).toEqual([]);
   });

@@ -228,8 +228,9 @@ export async function tail(
   finish: boolean,
 ): Promise<Position> {
   const ackedBefore = world.oracle.ackedTail(log);
+  const askedAt = world.scheduler.elapsed;
   const found = await client.checkTail({ finish });
-  world.oracle.claimTail({ logId: log, kind: found.kind, tail: found.tail, ackedBefore });
+  world.oracle.claimTail({ logId: log, kind: found.kind, tail: found.tail, ackedBefore, askedAt });
   return found.tail;
 }
 

@@ -1,5 +1,6 @@
+import type { TailClaim } from '../oracle/oracle.ts';
 import type { RunRecord } from '../run.ts';
-import { appliedTo } from './applied.ts';
+import { appliedTo, isGivenUp, recordedLosses } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 const INVARIANT = 'tails are true';
@@ -13,7 +14,7 @@ export const tailsAreTrue: Checker = function* (run): Iterable<Violation> {
   const starts = boundaries(run);
   for (const claim of oracle.tails) {
     if (appliedTo(run, claim.logId).some(({ at }) => at <= claim.at)) continue;
-    if (claim.kind !== 'lowerBound' && claim.tail < claim.ackedBefore)
+    if (claim.kind !== 'lowerBound' && claim.tail < claim.ackedBefore && !isLossAccepted(run, claim))
       yield {
         invariant: INVARIANT,
         message: `checkTail of ${claim.logId} answered ${claim.kind} ${claim.tail} at ${claim.at.toFixed(1)}; ${claim.ackedBefore} was acknowledged before`,
@@ -25,6 +26,15 @@ export const tailsAreTrue: Checker = function* (run): Iterable<Violation> {
       };
   }
 };
+
+/** Whether an operator had given up every acknowledged entry that the tail omits. */
+function isLossAccepted(run: RunRecord, { logId, tail, askedAt, at }: TailClaim): boolean {
+  const losses = recordedLosses(run, logId).filter((loss) => loss.at <= at);
+  const omitted = run.world.oracle.acked.filter(
+    (entry) => entry.logId === logId && entry.position >= tail && entry.at <= askedAt,
+  );
+  return omitted.length > 0 && omitted.every((entry) => isGivenUp(losses, entry));
+}
 
 function boundaries(run: RunRecord): Set<string> {
   return new Set(

@@ -39,6 +39,7 @@ export interface TailClaim {
   readonly tail: Position;
   /** The exclusive end of the positions that were acknowledged before the request. */
   readonly ackedBefore: Position;
+  readonly askedAt: number;
   readonly at: number;
 }
 
