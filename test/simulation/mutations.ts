@@ -207,8 +207,8 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['races', 'network'],
     edits: [
       {
-        code: 'return { error };',
-        instead: 'return { current: to };',
+        code: 'if (!isPortError(error)) throw error; return { error };',
+        instead: 'if (!isPortError(error)) throw error; return { current: to };',
       },
     ],
   },
