@@ -11,6 +11,7 @@ import { doctor } from './verbs/doctor/options.ts';
 import { emptyNodes } from './verbs/empty-nodes/options.ts';
 import { fence } from './verbs/fence/options.ts';
 import { forceNewCluster } from './verbs/force-new-cluster/options.ts';
+import { history } from './verbs/history/options.ts';
 import { init } from './verbs/init/options.ts';
 import { keys } from './verbs/keys/options.ts';
 import { log } from './verbs/log/options.ts';
@@ -34,6 +35,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   drill: 'rehearse disasters',
   serve: 'run the servers of a native cluster',
   backups: 'inspect, test and prune backups',
+  history: 'look into the past of a Restate cluster',
   keys: 'manage the keys that sign and encrypt backups',
   'restore-point': 'create and inspect consistent moments of the whole cluster',
 };
@@ -43,7 +45,7 @@ const TASKS: CommandTable['tasks'] = [
   ['Diagnose', ['guide', 'assess', 'doctor', 'verify']],
   ['Resume appends', ['reconfigure', 'seal', 'admit', 'retire', 'fence']],
   ['Recover the MetaStore', ['rebuild-metastore', 'force-new-cluster']],
-  ['Recover lost data', ['repair', 'restore', 'empty-nodes']],
+  ['Recover lost data', ['repair', 'restore', 'history', 'empty-nodes']],
   ['Prepare', ['backup', 'backups', 'restore-point', 'place', 'drill', 'sandbox']],
   ['Run and resume plans', ['playbook', 'runs', 'apply']],
   ['Set up and operate', ['init', 'keys', 'log', 'serve', 'schema', 'completion']],
@@ -94,6 +96,7 @@ const COMMANDS = [
   ...retire,
   ...repair,
   ...restore,
+  ...history,
   ...emptyNodes,
   ...runs,
   ...sandbox,

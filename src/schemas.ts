@@ -46,6 +46,7 @@ import { doctorResultSchema, initResultSchema } from './verbs/doctor/clocks.ts';
 import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
+import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './verbs/history/results.ts';
 import { keyMadeSchema } from './verbs/keys/create.ts';
 import { keysRevokeSchema } from './verbs/keys/revoke.ts';
 import { keysListSchema } from './verbs/keys/signers.ts';
@@ -70,6 +71,7 @@ import { restateRepairResultSchema } from './verbs/repair/restate/plan.ts';
 import { restoreResultSchema } from './verbs/restore/native/log/plan.ts';
 import { restorePointResultSchema } from './verbs/restore/native/point/plan.ts';
 import { restoreClusterResultSchema } from './verbs/restore/restate/repository/plan.ts';
+import { restoreStateResultSchema } from './verbs/restore/restate/state/schema.ts';
 import {
   pointCreatedSchema,
   pointReleasedSchema,
@@ -133,7 +135,15 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   ]),
   'empty-nodes': emptyNodesResultSchema,
   repair: z.union([repairResultSchema, restateRepairResultSchema]),
-  restore: z.union([restoreResultSchema, restorePointResultSchema, restoreClusterResultSchema]),
+  restore: z.union([
+    restoreResultSchema,
+    restorePointResultSchema,
+    restoreClusterResultSchema,
+    restoreStateResultSchema,
+  ]),
+  'history-query': historyQuerySchema,
+  'history-diff': historyDiffSchema,
+  'history-show': historyShowSchema,
   'restore-point-create': pointCreatedSchema,
   'restore-point-list': pointsListSchema,
   'restore-point-release': pointReleasedSchema,

@@ -4,6 +4,7 @@ import {
   confirmApply,
   type Files,
   type Output,
+  type Servers,
   type Stores,
   type Typed,
 } from '../cli/app.ts';
@@ -36,7 +37,7 @@ import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
 import { listActions, type StepLister } from './steps.ts';
 
 /** The part of the application that planning and applying need. */
-export interface PlanApp extends Cli, Files, Clusters, Stores {
+export interface PlanApp extends Cli, Files, Clusters, Stores, Pick<Servers, 'openThrowAwayRestate'> {
   runs(config: AnyConfig): RunStore;
 }
 
@@ -57,7 +58,7 @@ export interface Applying<P extends Plan> extends Pick<PlanDeps, 'cluster' | 'jo
 }
 
 /** The dependencies of an apply to a Restate cluster. */
-interface RestatePlanDeps extends RestateContext {
+interface RestatePlanDeps extends RestateContext, Pick<Servers, 'openThrowAwayRestate'> {
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
@@ -288,6 +289,7 @@ async function openDeps<P extends Plan>(
           keep: app.registerKeep(connection.config),
           deps: restateDeps(connection),
           clock: connection.clock,
+          openThrowAwayRestate: app.openThrowAwayRestate,
           registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),
         }
       : {

@@ -84,6 +84,7 @@ const RESTATE_KINDS = [
   'end-log',
   'restore-registers',
   'restore-cluster',
+  'restore-state',
   'restate-repair',
   'empty-nodes',
 ] as const;

@@ -19,6 +19,7 @@ import { restateRepairPlanSchema } from './repair/restate/plan.ts';
 import { restorePlanSchema } from './restore/native/log/plan.ts';
 import { restorePointPlanSchema } from './restore/native/point/plan.ts';
 import { restoreClusterPlanSchema } from './restore/restate/repository/plan.ts';
+import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
 import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
 import { retirePlanSchema } from './retire/plan.ts';
 import { sealPlanSchema } from './seal/native/plan.ts';
@@ -50,6 +51,7 @@ export const anyPlanSchema = z.discriminatedUnion('kind', [
   endLogPlanSchema,
   restoreRegistersPlanSchema,
   restoreClusterPlanSchema,
+  restoreStatePlanSchema,
   restateRepairPlanSchema,
   emptyNodesPlanSchema,
 ]);
@@ -81,6 +83,7 @@ const KINDS: Kinds = {
   'restore-point': async () => (await import('./restore/native/point/apply.ts')).restorePointKind,
   'restore-registers': async () => (await import('./restore/restate/volumes/apply.ts')).restoreRegistersKind,
   'restore-cluster': async () => (await import('./restore/restate/repository/apply.ts')).restoreClusterKind,
+  'restore-state': async () => (await import('./restore/restate/state/apply.ts')).restoreStateKind,
   restore: async () => (await import('./restore/native/log/apply.ts')).restoreKind,
   dismiss: async () => (await import('./log/dismissal.ts')).dismissKind,
   repair: async () => (await import('./repair/native/apply.ts')).repairKind,

@@ -17,6 +17,7 @@ import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
+import type { HttpCall } from './client/dialer.ts';
 
 export interface AdminStatus {
   /** The advertised address. */
@@ -164,6 +165,9 @@ export interface RestateCluster {
 
   /** Runs a SQL query on the application's tables, such as `sys_invocation_status`, through the admin API. */
   queryApplication(query: string): Promise<readonly Readonly<Record<string, Value>>[]>;
+
+  /** Sends one request to the admin API at an advertised address. Throws if no response arrives in time. */
+  requestAdmin(address: string, call: HttpCall): Promise<{ readonly status: number; readonly text: string }>;
 
   /** The tail as the cluster's own client finds it. */
   findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }>;

@@ -227,6 +227,12 @@ export class GrpcRestateCluster implements RestateCluster {
     return await queryAdmin(this.#client.dialer, await this.admins(), query);
   }
 
+  requestAdmin(
+    ...request: Parameters<RestateCluster['requestAdmin']>
+  ): ReturnType<RestateCluster['requestAdmin']> {
+    return this.#client.dialer.request(...request);
+  }
+
   async findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }> {
     const { tail_state, tail_lsn } = await this.#control<{ tail_state: string; tail_lsn: string }>(
       'FindTail',

@@ -41,6 +41,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'repair':
     case 'empty-nodes':
     case 'restate-repair':
+    case 'restore-state':
     case 'restore-point':
       return 'proven';
     default:
@@ -84,6 +85,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'repair':
     case 'empty-nodes':
     case 'restate-repair':
+    case 'restore-state':
       return [];
     default:
       return assertNever(plan);

@@ -2,29 +2,9 @@ import { z } from 'zod';
 import type { Cli, Servers } from '../../cli/app.ts';
 import { positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import type { ReplicaStatus } from '../../core/restate/evidence.ts';
-import { SCHEMA } from '../../core/restate/values.ts';
 import { durationText } from '../../core/text.ts';
-import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import type { ThrowAwayRestate } from '../../engines/restate/nodes/throwAway.ts';
-import {
-  awaitMembers,
-  provisionEmpty,
-  writeChains,
-  writePartitions,
-} from '../../engines/restate/restore/registers.ts';
-import { publishSnapshots, stageSnapshots } from '../../engines/restate/restore/snapshots.ts';
-import { pollUntil } from '../../system/retry.ts';
-import {
-  formatTime,
-  layOut,
-  openSource,
-  patienceFor,
-  restoreReadingOnce,
-  type Selected,
-  storeRecords,
-} from '../restore/index.ts';
+import { formatTime, preparePastNode, restoreReadingOnce } from '../restore/index.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore` for Restate. */
@@ -44,63 +24,23 @@ export const restateTestedSchema = z.object({
 });
 type RestateTested = z.infer<typeof restateTestedSchema>;
 
-/**
- * Restores a moment into a temporary node. Two independent measures keep the node away from the application: it is not
- * given the register with the deployments and Kafka subscriptions, and no partition gets a leader. Only a leader runs
- * invocations, fires timers and takes snapshots.
- */
+/** Restores a moment into a temporary node, which never calls the application. */
 export async function testRestate(
   app: Cli & Servers,
   connection: RestateConnection,
   wanted: string,
   check?: string,
 ): Promise<TestOutcome> {
-  const { clock, reporter } = app;
+  const { clock } = app;
   const startedAt = clock.now();
-  const { name } = connection.config.cluster;
-  let node: ThrowAwayRestate | undefined;
-  const stage = async ({ selection }: Selected) => {
-    const { source, old: saved } = await openSource(setBackupDeps(connection).backups, selection.source);
-    node ??= await app.openThrowAwayRestate(name);
-    const staging = { source, destination: node.destination, runId: app.random.ulid() };
-    await stageSnapshots(staging, app);
-    return { ...node, selection, saved, staging };
-  };
+  const load = preparePastNode(app, connection);
   const request = { wanted, nearestProven: false };
-  const { address, adminUrl, cluster, selection, saved, staging } = await restoreReadingOnce(
-    connection,
-    request,
-    stage,
-  );
-  const old = { ...saved, registers: new Map([...saved.registers].filter(([key]) => key !== SCHEMA)) };
-  const plannedAt = Math.floor(startedAt / 1_000);
-  const logs = selection.logs.map(({ fillers: _, ...log }) => log);
-  const deps = { name, cluster, processControl: connection.processControl };
-  const loading = { deps, clock, reporter, source: staging.source, old, plan: { logs, plannedAt } };
-  const fingerprint = await provisionEmpty(loading, { address, old, plannedAt });
-  await publishSnapshots(staging, { name, fingerprint });
-  const members = await awaitMembers(loading, [address]);
-  await storeRecords(loading, members);
-  await writeChains(loading, layOut(loading, members), 'test restore');
-  await writePartitions(loading, layOut(loading, members));
-
-  const find = (replicas: readonly ReplicaStatus[] | undefined, logId: string): ReplicaStatus | undefined =>
-    replicas?.find(({ partitionId }) => partitionId === Number(logId));
-  const findProblems = (replicas: readonly ReplicaStatus[] | undefined): string[] =>
-    logs.flatMap(({ logId, end }) => {
-      const { appliedLsn, broken = 'it made no further progress' } = find(replicas, logId) ?? {};
-      return appliedLsn !== undefined && appliedLsn >= end - 1n
-        ? []
-        : [`Partition ${logId} applied its log up to ${appliedLsn ?? 0n} instead of ${end - 1n}: ${broken}.`];
-    });
-  const replicas = await pollUntil(
-    clock,
-    { forMs: patienceFor({ logs }), everyMs: 250, signal: app.signal },
-    () => cluster.replicas(),
-    (found) => findProblems(found).length === 0 || found?.some(({ broken }) => broken !== undefined) === true,
-  );
-  const problems = findProblems(replicas);
-  const env = { RESTATE_ADMIN_URL: adminUrl, RESTORED_AT: formatTime(selection.at) };
+  const { selection, node } = await restoreReadingOnce(connection, request, async (selected) => ({
+    selection: selected.selection,
+    node: await load(selected.selection),
+  }));
+  const problems = [...node.problems];
+  const env = { RESTATE_ADMIN_URL: node.adminUrl, RESTORED_AT: formatTime(selection.at) };
   if (problems.length === 0) problems.push(...(await runCheck(app, check, env)));
   problems.push(...selection.warnings);
   const result: RestateTested = {
@@ -110,11 +50,11 @@ export async function testRestate(
     verdict: selection.proof === undefined ? 'unproven' : 'proven',
     startedAt,
     durationMs: clock.now() - startedAt,
-    partitions: logs.map(({ logId, snapshotBytes, end }) => ({
+    partitions: selection.logs.map(({ logId, snapshotBytes, end }) => ({
       logId,
       snapshotBytes,
       end,
-      applied: find(replicas, logId)?.appliedLsn ?? 0n,
+      applied: node.applied.get(logId) ?? 0n,
     })),
     problems,
   };

@@ -14,6 +14,7 @@ import { observeAndPlan } from './native/log/observe.ts';
 import { planRestorePoint, restorePointKind } from './native/point/apply.ts';
 import { restoreFromRepository, usesVolumes } from './restate/repository/command.ts';
 import { seeingUnlisted } from './restate/repository/lineage.ts';
+import { restoreObjects, restoresObjects } from './restate/state/command.ts';
 import { planRestore, restoreRegistersKind } from './restate/volumes/apply.ts';
 import { observeForRestore } from './restate/volumes/observe.ts';
 
@@ -22,6 +23,7 @@ import { observeForRestore } from './restate/volumes/observe.ts';
  * `restoreToPoint`.
  */
 export const restoreCommand: Command<PlanApp, 'restore'> = async (app, [name], options) => {
+  if (restoresObjects(options)) return await restoreObjects(app, name, options);
   const point = options.text('to');
   if ((point === undefined) === (name === undefined))
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');

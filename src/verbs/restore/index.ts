@@ -1,6 +1,16 @@
 export { applyRestorePoint, planRestorePoint } from './native/point/apply.ts';
-export { patienceFor } from './restate/repository/apply.ts';
 export { restoreReadingOnce } from './restate/repository/command.ts';
-export { layOut, openSource, storeRecords } from './restate/repository/load.ts';
-export { findPoint, formatTime, type Selected, verifyPointData } from './restate/repository/select.ts';
+export { findClusterAt, findPoint, formatTime, verifyPointData } from './restate/repository/select.ts';
+export { findChanges } from './restate/state/changes.ts';
+export {
+  type OpenMoment,
+  openMoment,
+  requireRestate,
+  resolveMoment,
+  resolveTime,
+} from './restate/state/moment.ts';
+export { preparePastNode } from './restate/state/pastNode.ts';
+export { describeChange } from './restate/state/plan.ts';
+export { assertServiceExists, readObjectOptions, selectObjects } from './restate/state/request.ts';
+export { encodeDifference, formatDifferences, formatObject } from './restate/state/text.ts';
 export { verifyRestatePoint } from './restate/volumes/observe.ts';

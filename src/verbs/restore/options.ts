@@ -1,16 +1,18 @@
 import { PLAN_OPTIONS } from '../../cli/app.ts';
+import { OBJECT_OPTIONS } from './restate/state/options.ts';
 
 export const restore = [
   {
     path: 'restore',
     args: '[LOG]',
-    summary: 'restore lost segments, or a whole cluster, from the repository',
+    summary: 'restore lost segments, a whole cluster or single objects from the repository',
     description:
-      'With LOG, it makes the segments that no server can supply readable from their backup. With --to, it restores all logs to a restore point, into a new, empty cluster. A Restate cluster can also be restored to any archived moment, or onto copies of its volumes. A restore from the repository is refused while the old cluster shows signs of life; --as-copy restores a staging copy beside it. Without --apply, it only prints the plan.',
+      'With LOG, it makes the segments that no server can supply readable from their backup. With --to, it restores all logs to a restore point, into a new, empty cluster. A Restate cluster can also be restored to any archived moment, or onto copies of its volumes. A restore from the repository is refused while the old cluster shows signs of life; --as-copy restores a staging copy beside it. With --service, it puts the past state of some objects back into the running Restate cluster, and leaves everything else as it is. Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr restore orders --apply',
       'vlog-dr restore --to latest --apply',
       'vlog-dr restore --to 2026-03-01T14:05:00Z --nearest-proven --apply',
+      'vlog-dr restore --to 2026-03-01T14:05:00Z --service cart --key alice --apply',
       'vlog-dr restore --config staging.yaml --to latest --as-copy --map-deployment http://orders:9080=http://orders.staging:9080',
     ],
     options: [
@@ -49,6 +51,7 @@ export const restore = [
       ],
       ['--lost <NODE>', 'Restate: a node for which there is no volume copy', 'repeat'],
       ['--accept-loss <LOG>', 'give up entries of this log that are not in the repository either', 'repeat'],
+      ...OBJECT_OPTIONS,
       ...PLAN_OPTIONS,
     ],
     load: async () => (await import('./command.ts')).restoreCommand,

@@ -16,6 +16,7 @@ import { pollUntil } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { restateClusterAt } from '../connect.ts';
 import { serverProgram } from './local.ts';
+import { startReaper } from './reaper.ts';
 
 /** An empty Restate node on loopback, with a snapshot destination of its own. */
 export interface ThrowAwayRestate {
@@ -55,6 +56,7 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
     env: { HOME: dir, TMPDIR: dir, AWS_EC2_METADATA_DISABLED: 'true', DO_NOT_TRACK: 'true' },
     stdio: ['ignore', output.fd, output.fd],
   });
+  defer(startReaper(child, dir));
   await once(child, 'spawn').finally(() => output.close());
   const exited = once(child, 'exit');
   defer(async () => {

@@ -1,0 +1,88 @@
+import { DrError, PortError } from '../../../core/errors.ts';
+import type { Call } from '../../../core/restate/objectHistory.ts';
+import {
+  labelObject,
+  type ObjectId,
+  type ServiceState,
+  toObjectId,
+} from '../../../core/restate/objectState.ts';
+import { type AdminClient, quoteSql, type Row } from './adminClient.ts';
+
+/** Some of a service's objects: those that are listed, otherwise those of one scope, otherwise all. */
+export interface ObjectSelection {
+  readonly service: string;
+  readonly objects?: readonly ObjectId[] | undefined;
+  readonly scope?: string | undefined;
+}
+
+/** With more keys than this, one scan of the service is faster than a lookup for each. */
+const MOST_KEYS_IN_QUERY = 500;
+
+/** Reads the state of the selected objects. Each object is read at one instant, but different partitions are not. */
+export async function readServiceState(
+  admin: AdminClient,
+  { service, objects, scope }: ObjectSelection,
+): Promise<ServiceState> {
+  if (objects?.length === 0) return new Map();
+  const conditions = [`service_name = ${quoteSql(service)}`];
+  if (scope !== undefined) conditions.push(`scope = ${quoteSql(scope)}`);
+  if (objects?.every((one) => one.scope === undefined)) conditions.push('scope IS NULL');
+  if (objects !== undefined && objects.length <= MOST_KEYS_IN_QUERY)
+    conditions.push(`service_key IN (${objects.map(({ key }) => quoteSql(key)).join(', ')})`);
+  const sql = `SELECT scope, service_key, key, value FROM state WHERE ${conditions.join(' AND ')}`;
+  const wanted = objects && new Set(objects.map(labelObject));
+  const found = new Map<string, { id: ObjectId; state: Map<string, Uint8Array> }>();
+  for (const row of await queryTables(admin, sql)) {
+    const id = toObjectId(String(row.service_key), row.scope);
+    const label = labelObject(id);
+    if (wanted?.has(label) === false) continue;
+    if (typeof row.key !== 'string' || typeof row.value !== 'string')
+      throw new DrError('E_BAD_DATA', {
+        message: `Object ${label} has a value whose name is not UTF-8, so Restate's admin API can neither read nor write it. Nothing was changed.`,
+        hint: 'Select the other objects with --key or --keys-from.',
+      });
+    const object = found.get(label) ?? { id, state: new Map() };
+    object.state.set(row.key, Buffer.from(row.value, 'hex'));
+    found.set(label, object);
+  }
+  return found;
+}
+
+/** Lists the unfinished invocations of a service, including those that are queued or scheduled. */
+export async function listOpenCalls(admin: AdminClient, service: string): Promise<Call[]> {
+  const rows = await queryTables(
+    admin,
+    `SELECT id, scope, target_service_key, target_handler_name, pinned_deployment_id FROM sys_invocation_status WHERE target_service_name = ${quoteSql(service)} AND status != 'completed'`,
+  );
+  return rows.map(({ id, scope, target_service_key: key, target_handler_name, pinned_deployment_id }) => ({
+    invocation: String(id),
+    object: toObjectId(String(key), scope),
+    handler: String(target_handler_name),
+    ...(typeof pinned_deployment_id === 'string' && { deployment: pinned_deployment_id, wasRunning: true }),
+  }));
+}
+
+/** Lists the registered services that can have state. */
+export async function listKeyedServices(admin: AdminClient): Promise<string[]> {
+  const rows = await queryTables(admin, "SELECT name FROM sys_service WHERE ty != 'service' ORDER BY name");
+  return rows.map(({ name }) => String(name));
+}
+
+/** Lists the services that have state, whether or not they are registered. */
+export async function listServicesWithState(admin: AdminClient): Promise<string[]> {
+  const rows = await queryTables(admin, 'SELECT DISTINCT service_name FROM state ORDER BY service_name');
+  return rows.map(({ service_name: name }) => String(name));
+}
+
+/** These queries are valid, so Restate rejects one only if it cannot read a partition. */
+async function queryTables(admin: AdminClient, sql: string): Promise<readonly Row[]> {
+  try {
+    return await admin.query(sql);
+  } catch (error) {
+    if (!(error instanceof DrError && error.code === 'E_USAGE')) throw error;
+    throw new PortError('unavailable', {
+      subject: 'restate admin API',
+      message: String(error.context.reason),
+    });
+  }
+}

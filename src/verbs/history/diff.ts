@@ -1,0 +1,79 @@
+import type { Command } from '../../cli/app.ts';
+import { usageError } from '../../cli/options.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { ignorePortError } from '../../core/errors.ts';
+import { logsText } from '../../core/logNames.ts';
+import { diffObjects, labelObject } from '../../core/restate/objectState.ts';
+import { hasCriteria, matchesCriteria } from '../../core/restate/stateRepair.ts';
+import { listOf, plural } from '../../core/text.ts';
+import { AdminClient } from '../../engines/restate/history/adminClient.ts';
+import { viewCluster } from '../../engines/restate/history/laterRecords.ts';
+import { readServiceState } from '../../engines/restate/history/serviceState.ts';
+import type { App } from '../app.ts';
+import {
+  assertServiceExists,
+  describeChange,
+  encodeDifference,
+  findChanges,
+  formatDifferences,
+  formatTime,
+  openMoment,
+  readObjectOptions,
+  requireRestate,
+  resolveMoment,
+  selectObjects,
+} from '../restore/index.ts';
+
+export const diffCommand: Command<App, 'history diff'> = async (app, _, options) => {
+  const selected = await selectObjects(app, readObjectOptions(options));
+  const { service } = selected;
+  const criteria = { handlers: options.texts('handler'), deployments: options.texts('deployment') };
+  const [fromText, toText] = [options.required('from'), options.text('to')];
+  const connection = requireRestate(await app.connectAny(), '`history`');
+  const open = (wanted: string) => openMoment(app, connection, { wanted, nearestProven: false });
+  const from = await resolveMoment(connection, '--from', fromText);
+  const to = toText && (await resolveMoment(connection, '--to', toText));
+  // Two past moments can be compared without the cluster, which then only supplies records that are not archived.
+  const view = await (to === undefined
+    ? viewCluster(connection)
+    : ignorePortError(() => viewCluster(connection)));
+  const earlier = await open(from);
+  const later = to === undefined ? undefined : await open(to);
+  const [fromAt, toAt] = [earlier.selection.at, later?.selection.at];
+  if (toAt !== undefined && toAt < fromAt) throw usageError('--to must not be earlier than --from.');
+  const admin = later?.admin ?? (await AdminClient.open(connection.cluster));
+  await assertServiceExists(service, [admin, earlier.admin]);
+  const before = await readServiceState(earlier.admin, selected);
+  const after = await readServiceState(admin, selected);
+  const differences = diffObjects(before, after);
+  const changes = hasCriteria(criteria)
+    ? await findChanges(connection, earlier, { service, differences, view, until: toAt })
+    : undefined;
+  const listed = differences.flatMap((difference) => {
+    const own = changes?.replayed.get(labelObject(difference.id))?.changes;
+    const change = own?.find((one) => matchesCriteria(one, criteria));
+    return changes === undefined || change !== undefined ? [{ ...difference, change }] : [];
+  });
+  const incomplete = changes?.incompleteLogs.map(String) ?? [];
+  const problems = listOf(
+    incomplete.length > 0 &&
+      `Some records of ${logsText(incomplete)} could not be read, so objects may be missing from this list.`,
+  );
+  const compared = new Set([...before.keys(), ...after.keys()]).size;
+  const objects = listed.map(({ change, ...difference }) => ({
+    ...encodeDifference(difference),
+    ...(change && { change: describeChange(change) }),
+  }));
+  const firstAt = listed.reduce((first, { change }) => Math.min(first, change?.at ?? Infinity), Infinity);
+  const range = `${formatTime(fromAt)} and ${toAt === undefined ? 'now' : formatTime(toAt)}`;
+  app.out.result({ service, from: fromAt, to: toAt ?? null, compared, objects, problems }, () =>
+    listOf(
+      listed.length > 0 && `${formatDifferences(listed, ['FROM', 'TO'], app.out)}\n`,
+      `${differences.length} of ${plural(compared, 'object')} of ${service} changed between ${range}.`,
+      changes && `The given handlers and deployments wrote to ${listed.length} of them.`,
+      firstAt < Infinity && `The first of these writes was at ${formatTime(firstAt)}.`,
+      ...problems.map((problem) => `ATTENTION: ${problem}`),
+    ).join('\n'),
+  );
+  return problems.length > 0 ? EXIT.attention : EXIT.done;
+};

@@ -1,0 +1,206 @@
+import { z } from 'zod';
+import { sameCommand } from '../../../../cli/typed.ts';
+import { positionSchema } from '../../../../core/codec/common.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { DrError } from '../../../../core/errors.ts';
+import {
+  findState,
+  hashState,
+  labelObject,
+  type ServiceState,
+  toObjectId,
+} from '../../../../core/restate/objectState.ts';
+import type { RestateConnection } from '../../../../engines/connection.ts';
+import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
+import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
+import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
+import { readServiceState } from '../../../../engines/restate/history/serviceState.ts';
+import { missingFlags } from '../../../../plans/consent.ts';
+import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import type { Journal } from '../../../../plans/runs/journal.ts';
+import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { seeingUnlisted } from '../repository/lineage.ts';
+import { connectToPast } from './moment.ts';
+import { type NodeOpener, preparePastNode } from './pastNode.ts';
+import { draftRestoreState } from './plan.ts';
+import { type ObjectOutcome, outcomesSchema, type PlannedObject, type RestoreStatePlan } from './schema.ts';
+import { plural } from '../../../../core/text.ts';
+import { restoredStateText, restoreStateText } from './text.ts';
+
+export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
+
+interface Repairing {
+  readonly plan: RestoreStatePlan;
+  readonly journal: Journal;
+  readonly connection: RestateConnection;
+  readonly admin: AdminClient;
+  /** The file of this run that holds the replaced and the restored values. */
+  readonly file: string;
+  readonly readPast: () => Promise<ServiceState>;
+}
+
+const positionsSchema = z.array(z.object({ logId: z.number(), next: positionSchema }));
+
+function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
+  return objects.filter(({ action }) => action === 'restore');
+}
+
+/**
+ * The values are durable before the first write, so an interrupted run can be resumed or undone without the repository.
+ * Every write is conditional on the version that the operator reviewed, so repeating it is harmless.
+ */
+function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, readonly ObjectOutcome[]> {
+  const [positions, rejected] = [stepResult(positionsSchema), stepResult(outcomesSchema)];
+  const outcomes = stepResult(outcomesSchema);
+  return {
+    steps: [
+      positions.from({
+        name: STEPS.save,
+        describe: 'Save the current values in the directory of the run, so that the run can be undone.',
+        isReadOnly: true,
+        run: saveValues,
+      }),
+      rejected.from({
+        name: STEPS.write,
+        describe: `Replace the state of ${plural(listRestored(plan).length, 'object')}, except for any that changes after this plan was made.`,
+        run: writeValues,
+      }),
+      outcomes.from({
+        name: STEPS.readBack,
+        describe: 'Read every object back, because Restate also acknowledges the writes that it ignores.',
+        isReadOnly: true,
+        run: (input: Repairing) => checkValues(input, positions.value, rejected.value),
+      }),
+    ],
+    result: () => outcomes.value,
+  };
+}
+
+/** Saves the objects that still have the reviewed version. The run writes no others. */
+async function saveValues(input: Repairing): Promise<z.infer<typeof positionsSchema>> {
+  const { plan, connection, admin, file } = input;
+  const objects = listRestored(plan);
+  const past = await input.readPast();
+  if (objects.some((one) => hashState(findState(past, labelObject(one))) !== one.pastVersion))
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: 'The past values are not the ones that the plan was made with. Nothing was changed.',
+      hint: 'Plan again.',
+    });
+  const positions = await readAppliedPositions(connection);
+  const current = await readServiceState(admin, { service: plan.service, objects });
+  const replacements = objects.flatMap((one) => {
+    const [before, after] = [findState(current, labelObject(one)), findState(past, labelObject(one))];
+    return hashState(before) === one.currentVersion
+      ? [{ id: toObjectId(one.key, one.scope), before, after }]
+      : [];
+  });
+  await saveState(file, replacements);
+  return positions;
+}
+
+async function writeValues({ plan, connection, admin, file }: Repairing): Promise<ObjectOutcome[]> {
+  const rejected = await sendWrites({ ...connection, admin }, plan.service, await loadState(file));
+  return rejected.map(({ id, status }) => ({ ...id, outcome: 'rejected', status }));
+}
+
+async function checkValues(
+  { plan, connection, admin, file }: Repairing,
+  positions: Readonly<z.infer<typeof positionsSchema>>,
+  rejected: readonly ObjectOutcome[],
+): Promise<ObjectOutcome[]> {
+  const refusals = new Map(rejected.map((one) => [labelObject(one), one]));
+  const sent = (await loadState(file)).filter(({ id }) => !refusals.has(labelObject(id)));
+  const { service, waitMs } = plan;
+  const objects = listRestored(plan);
+  const found = await readBack({ ...connection, admin }, { service, objects, sent, positions, waitMs });
+  return objects.map((one) => {
+    const label = labelObject(one);
+    return (
+      refusals.get(label) ?? { ...toObjectId(one.key, one.scope), outcome: found.get(label) ?? 'changed' }
+    );
+  });
+}
+
+/** A saved plan has no values, so they are read again from its origin. */
+async function readOrigin(
+  opener: NodeOpener,
+  connection: RestateConnection,
+  plan: RestoreStatePlan,
+): Promise<ServiceState> {
+  const { origin, service } = plan;
+  if ('runId' in origin) {
+    const saved = await loadState(savedStatePath(connection.config.stateDir, origin.runId));
+    return new Map(saved.map(({ id, before }) => [labelObject(id), { id, state: before }]));
+  }
+  const node = await preparePastNode(opener, seeingUnlisted(connection))(origin);
+  return await readServiceState(connectToPast(node), { service, objects: listRestored(plan) });
+}
+
+export const planRestoreState = planner(draftRestoreState, restoreStateSteps);
+
+/** `past` holds the values to restore, if this process has already read them for the plan. */
+export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreStatePlan> {
+  return {
+    steps: restoreStateSteps,
+    text: (plan, out) => restoreStateText(plan, out),
+    recap: (plan) => [
+      `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ${plan.service} is replaced. The run saves it first.`,
+    ],
+    next: (plan, typed) =>
+      missingFlags(plan).length > 0 ? sameCommand(typed, '--skip-changed') : nextByDecision(plan, typed),
+    refuseUnlessApplicable: (plan) => {
+      const isUnregistered = missingFlags(plan).length === 0;
+      if (plan.decision === 'refuse' && isUnregistered)
+        throw new DrError('E_NOT_RESTORABLE', {
+          message: `${plan.problems.join(' ')} Nothing was changed.`,
+          hint: 'Register the deployment, and plan again.',
+        });
+      refuseByDecision(
+        plan,
+        'E_CONSENT_MISSING',
+        (missing) =>
+          `Add --skip-changed to restore only the other objects, or accept the loss with ${missing.join(' ')}.`,
+      );
+    },
+    apply: async (plan, deps) => {
+      const { connection, journal } = deps;
+      await assertPlannedCluster(connection, plan);
+      const admin = await AdminClient.open(connection.cluster);
+      const file = savedStatePath(connection.config.stateDir, journal.runId);
+      const readPast = async () => past ?? (await readOrigin(deps, connection, plan));
+      const input = { plan, journal, connection, admin, file, readPast };
+      const outcomes = await runProcedure(restoreStateSteps(plan), input);
+      const undo = nextCommand('restore', '--undo', journal.runId, '--apply');
+      const open = [
+        ...outcomes.filter(({ outcome }) => outcome !== 'restored'),
+        ...plan.objects.filter(({ action }) => action === 'skip'),
+      ];
+      return {
+        results: { outcomes, savedTo: file, undo },
+        text: restoredStateText(plan, outcomes, undo),
+        next:
+          open.length > 0
+            ? 'Review each remaining object with `history show`, and repair it by hand or with another restore.'
+            : 'Check the restored objects through your application.',
+        exit: open.length > 0 ? EXIT.attention : EXIT.done,
+      };
+    },
+  };
+}
+
+export const restoreStateKind = createRestoreStateKind();
+
+/** The configuration need not name a fingerprint, and a staging copy has the same name and the same versions. */
+async function assertPlannedCluster(
+  connection: RestateConnection,
+  { cluster }: RestoreStatePlan,
+): Promise<void> {
+  const { fingerprint } = (await viewCluster(connection)).nodes;
+  if (String(fingerprint) === cluster.id) return;
+  throw new DrError('E_WRONG_CLUSTER', {
+    message: `The plan is for the cluster with fingerprint ${cluster.id}, but the nodes have ${fingerprint}. Nothing was changed.`,
+  });
+}

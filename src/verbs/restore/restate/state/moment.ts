@@ -1,0 +1,85 @@
+import { usageError } from '../../../../cli/options.ts';
+import { DrError } from '../../../../core/errors.ts';
+import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
+import type { AnyConnection, RestateConnection } from '../../../../engines/connection.ts';
+import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import { toAbsoluteTime } from '../../../../engines/restate/restore/relativeTime.ts';
+import { restoreReadingOnce } from '../repository/command.ts';
+import { seeingUnlisted } from '../repository/lineage.ts';
+import type { Selection } from '../repository/plan.ts';
+import { findPoint, formatTime } from '../repository/select.ts';
+import { type NodeOpener, type PastNode, preparePastNode } from './pastNode.ts';
+
+export function requireRestate(connection: AnyConnection, subject: string): RestateConnection {
+  if (connection.engine === 'restate') return seeingUnlisted(connection);
+  throw usageError(`${subject} applies only to Restate.`);
+}
+
+/** Checks the value of a flag that takes a moment, and replaces a relative time with an absolute one. */
+export async function resolveMoment(
+  connection: RestateConnection,
+  flag: string,
+  text: string,
+): Promise<string> {
+  if (parseMoment(text) !== undefined) return await toAbsoluteTime(connection, text);
+  if (!/^\d{4}-|^\d\d?:|\s/.test(text)) return text;
+  throw usageError(`${flag} takes a restore point or ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
+}
+
+/** Like `resolveMoment`, for a flag that only limits a range, so that the repository need not cover its value. */
+export async function resolveTime(
+  connection: RestateConnection,
+  flag: string,
+  text: string,
+): Promise<number> {
+  const moment = parseMoment(await resolveMoment(connection, flag, text));
+  if (moment !== undefined && 'at' in moment) return moment.at;
+  if (text === 'latest') return Infinity;
+  const point = await findPoint(connection, text);
+  if (point !== undefined) return point.at;
+  throw usageError(`${flag} takes a restore point or ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
+}
+
+/** A past moment that can be queried. */
+export interface OpenMoment {
+  readonly selection: Selection;
+  readonly node: PastNode;
+  readonly admin: AdminClient;
+}
+
+/** Loads a restore point, an absolute time or `latest` into a temporary node. */
+export async function openMoment(
+  opener: NodeOpener,
+  connection: RestateConnection,
+  request: { readonly wanted: string; readonly nearestProven: boolean },
+): Promise<OpenMoment> {
+  const load = preparePastNode(opener, connection);
+  const { selection, node } = await restoreReadingOnce(connection, request, async (selected) => ({
+    selection: selected.selection,
+    node: await load(selected.selection),
+  })).catch((error: unknown) => {
+    throw withOwnHint(error);
+  });
+  for (const warning of selection.warnings) connection.reporter.warn(warning);
+  return { selection, node, admin: connectToPast(node) };
+}
+
+/** Throws unless every partition has reached the moment, because a query would otherwise return an earlier state. */
+export function connectToPast({ cluster, adminUrl, problems }: PastNode): AdminClient {
+  if (problems.length === 0) return new AdminClient(cluster, [adminUrl]);
+  throw new DrError('E_NOT_RESTORABLE', {
+    message: `The temporary node did not reach the moment. ${problems.join(' ')} Nothing was changed.`,
+    hint: 'Check that the `restate-server` of this machine is not older than that of the cluster.',
+  });
+}
+
+/** The original hint proposes a restore of the whole cluster. */
+function withOwnHint(error: unknown): unknown {
+  if (!(error instanceof DrError && error.code === 'E_NOT_RESTORABLE')) return error;
+  const { message, context } = error;
+  const latest = context.latestRestorable;
+  const ranges = '`vlog-dr backups list` and `vlog-dr restore-point list` show the available moments.';
+  const hint =
+    typeof latest === 'number' ? `Repeat the command with ${formatTime(latest)}. ${ranges}` : ranges;
+  return new DrError('E_NOT_RESTORABLE', { message, hint, context, cause: error });
+}

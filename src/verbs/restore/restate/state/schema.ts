@@ -1,0 +1,87 @@
+import { z } from 'zod';
+import type { Frozen } from '../../../../core/codec/common.ts';
+import { OUTCOMES } from '../../../../core/restate/stateRepair.ts';
+import { plannedResult, restateHead } from '../../../../plans/plan.ts';
+import { restoreClusterPlanSchema } from '../repository/plan.ts';
+
+const objectIdShape = { key: z.string(), scope: z.string().exactOptional() };
+
+/** A call that wrote to an object. An edit through the admin API has only a time. */
+export const changeSchema = z.strictObject({
+  at: z.number().int().min(0),
+  handler: z.string().exactOptional(),
+  invocation: z.string().exactOptional(),
+  deployment: z.string().exactOptional(),
+});
+
+/** A value is given as text if it is valid UTF-8. */
+export const valueSchema = z.union([z.object({ utf8: z.string() }), z.object({ hex: z.string() })]);
+
+const { at, verdict, point, source, logs } = restoreClusterPlanSchema.shape;
+
+/**
+ * `restore --service` and `restore --undo`. A plan is stored and passed around, so it holds only the versions of the
+ * objects, which are hashes, and never their values.
+ */
+export const restoreStatePlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('restore-state'),
+  service: z.string(),
+  /** The source of the restored values: a moment of the repository, or the values that an earlier run replaced. */
+  origin: z.union([
+    z.strictObject({ at, verdict, point, source, logs }),
+    z.strictObject({ runId: z.string().regex(/^[0-9A-Z]{26}$/) }),
+  ]),
+  objects: z.array(
+    z.strictObject({
+      ...objectIdShape,
+      status: z.enum(['damaged', 'changed again', 'unexplained']),
+      action: z.enum(['restore', 'skip']),
+      pastVersion: z.string(),
+      currentVersion: z.string(),
+      /** The first change that counts as damage. */
+      damage: changeSchema.exactOptional(),
+      /** The first of the other changes since the moment, and their number. */
+      other: changeSchema.exactOptional(),
+      otherChanges: z.number().int().min(0),
+    }),
+  ),
+  /** The numbers of selected objects that the plan does not list. */
+  leftOut: z.strictObject({
+    /** They already have the past state. */
+    unchanged: z.number().int().min(0),
+    /** No change matches the description of the damage. For an undo, the run did not restore them. */
+    undamaged: z.number().int().min(0),
+    /** They had no state at the moment, and the operator did not single them out. */
+    created: z.number().int().min(0),
+  }),
+  /** How long to wait for writes that are queued behind a running handler. */
+  waitMs: z.number().int().min(0),
+});
+export type RestoreStatePlan = Frozen<z.infer<typeof restoreStatePlanSchema>>;
+export type PlannedObject = RestoreStatePlan['objects'][number];
+
+export const outcomesSchema = z.array(
+  z.object({
+    ...objectIdShape,
+    outcome: z.enum(OUTCOMES),
+    /** The HTTP status of a rejected write. */
+    status: z.number().exactOptional(),
+  }),
+);
+export type ObjectOutcome = Frozen<z.infer<typeof outcomesSchema.element>>;
+
+/** The values in which two states of an object differ. `null` means that a state has no value of that name. */
+export const objectValuesSchema = z.object({
+  ...objectIdShape,
+  values: z.array(z.object({ name: z.string(), from: valueSchema.nullable(), to: valueSchema.nullable() })),
+});
+
+export const restoreStateResultSchema = plannedResult(restoreStatePlanSchema.shape, {
+  outcomes: outcomesSchema,
+  /** The file with the replaced values, and the command that puts them back. */
+  savedTo: z.string(),
+  undo: z.string(),
+  /** Only with `--show-values`. `from` is the past value, and `to` the current one. */
+  differences: z.array(objectValuesSchema),
+});

@@ -1,0 +1,160 @@
+import type { Output } from '../../../../cli/app.ts';
+import { encodeValue, escapeText, formatLongTable, formatValues } from '../../../../cli/valueText.ts';
+import type { NextCommand } from '../../../../core/commandLine.ts';
+import { grouped } from '../../../../core/compare.ts';
+import {
+  diffValues,
+  labelObject,
+  type ObjectDifference,
+  type ObjectId,
+} from '../../../../core/restate/objectState.ts';
+import type { Outcome } from '../../../../core/restate/stateRepair.ts';
+import { listOf, plural } from '../../../../core/text.ts';
+import { missingFlags } from '../../../../plans/consent.ts';
+import { actionsText, titleOf } from '../../../../plans/text.ts';
+import { formatTime } from '../repository/select.ts';
+import { listObjects } from './plan.ts';
+import type { ObjectOutcome, PlannedObject, RestoreStatePlan } from './schema.ts';
+
+/** Without `--verbose`, a table shows this many objects. */
+const MOST_SHOWN = 20;
+
+/** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */
+export function formatObject({ key, scope }: ObjectId): string {
+  return `${escapeText(key) || '""'}${scope === undefined ? '' : ` (scope ${escapeText(scope)})`}`;
+}
+
+/** A table with one row for each value that differs. */
+export function formatDifferences(
+  differences: readonly ObjectDifference[],
+  titles: readonly [from: string, to: string],
+  out: Output,
+): string {
+  const rows = differences.flatMap(({ id, from, to }) =>
+    diffValues(from, to).map((one) => [
+      formatObject(id),
+      escapeText(one.name),
+      ...formatValues([one.from, one.to], out),
+    ]),
+  );
+  return formatLongTable(out, ['KEY', 'VALUE', ...titles], rows);
+}
+
+export function encodeDifference({ id, from, to }: ObjectDifference) {
+  const values = diffValues(from, to).map((one) => ({
+    name: one.name,
+    from: one.from === undefined ? null : encodeValue(one.from),
+    to: one.to === undefined ? null : encodeValue(one.to),
+  }));
+  return { ...id, values };
+}
+
+/** The objects that need a decision come first, because the table may be cut. */
+function listShown({ objects }: RestoreStatePlan, { isVerbose }: Output): PlannedObject[] {
+  const sorted = objects.toSorted((a, b) => Number(a.status === 'damaged') - Number(b.status === 'damaged'));
+  return isVerbose ? sorted : sorted.slice(0, MOST_SHOWN);
+}
+
+export function planValuesText(
+  plan: RestoreStatePlan,
+  differences: readonly ObjectDifference[],
+  out: Output,
+): string {
+  const byLabel = new Map(differences.map((one) => [labelObject(one.id), one]));
+  const shown = listShown(plan, out).flatMap((one) => byLabel.get(labelObject(one)) ?? []);
+  return formatDifferences(shown, ['PAST', 'CURRENT'], out);
+}
+
+/** The plan. It includes the values only if `differences` is given. */
+export function restoreStateText(
+  plan: RestoreStatePlan,
+  out: Output,
+  differences?: readonly ObjectDifference[],
+): string {
+  const { origin, objects, service } = plan;
+  const count = plural(objects.filter(({ action }) => action === 'restore').length, 'object');
+  const when = 'runId' in origin ? `before run ${origin.runId}` : `at ${formatTime(origin.at)}`;
+  const shown = listShown(plan, out);
+  const rows = shown.map((one) => [formatObject(one), one.action, describeStatus(one)]);
+  const missing = missingFlags(plan);
+  return listOf(
+    titleOf(plan, `restore ${count} of ${service} to the state ${when}`),
+    rows.length > 0 && `\n${formatLongTable(out, ['KEY', 'ACTION', 'CHANGED SINCE THEN BY'], rows)}`,
+    rows.length > 0 && differences && `\n${planValuesText(plan, differences, out)}`,
+    objects.length > shown.length && `… and ${objects.length - shown.length} more (--verbose lists all)`,
+    '',
+    ...summarizeDamage(objects),
+    ...describeLeftOut(plan),
+    plan.decision !== 'nothing to do' &&
+      'Only state is restored. Promises, timers, journals and queued calls stay as they are, and so do the effects of the undone calls on other objects and systems. Each object is restored on its own.',
+    ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
+    missing.length > 0 &&
+      `Requires: ${missing.join(' ')}, or --skip-changed to leave these objects as they are.`,
+    ...actionsText(plan),
+    plan.decision === 'nothing to do' && 'There is nothing to restore.',
+  ).join('\n');
+}
+
+function describeWriter({ handler, deployment }: NonNullable<PlannedObject['damage']>): string {
+  if (handler === undefined) return 'an edit through the admin API';
+  return deployment === undefined ? handler : `${handler} on ${deployment}`;
+}
+
+function describeStatus({ status, damage, other, otherChanges }: PlannedObject): string {
+  const describe = (change: NonNullable<typeof damage>): string =>
+    `${change.handler ?? 'an edit'} at ${formatTime(change.at)}`;
+  const parts = listOf(
+    damage && describe(damage),
+    other && `ALSO ${describe(other)}${otherChanges > 1 ? ` and ${otherChanges - 1} more` : ''}`,
+    status === 'unexplained' && 'UNKNOWN changes',
+  );
+  return parts.join('; ') || (status === 'damaged' ? 'the run' : 'the run; ALSO later changes');
+}
+
+/** Shows at a glance whether a restore would also undo ordinary work. */
+function summarizeDamage(objects: readonly PlannedObject[]): string[] {
+  const byWriter = grouped(objects, ({ action, damage }) =>
+    action === 'restore' && damage !== undefined ? describeWriter(damage) : undefined,
+  );
+  return [...byWriter].map(
+    ([writer, own]) => `Undoes the changes of ${writer}: ${plural(own.length, 'object')}.`,
+  );
+}
+
+function describeLeftOut({ leftOut: { unchanged, undamaged, created }, origin }: RestoreStatePlan): string[] {
+  const reason = 'runId' in origin ? 'that the run did not restore' : 'with other changes only';
+  const parts = listOf(
+    unchanged > 0 && `${plural(unchanged, 'object')} already in that state`,
+    undamaged > 0 && `${plural(undamaged, 'object')} ${reason}`,
+    created > 0 && `${plural(created, 'object')} without state at that moment (to clear one, name it with --key)`,
+  );
+  return parts.length === 0 ? [] : [`Left as they are: ${parts.join('; ')}.`];
+}
+
+const EXPLANATIONS: Readonly<Record<Exclude<Outcome, 'restored'>, string>> = {
+  changed: 'These objects were written during the repair, and have kept that write',
+  pending:
+    'The writes of these objects still wait behind a running handler. Restate will apply each unless the handler changes the object',
+  rejected: 'Restate rejected the writes of these objects',
+};
+
+export function restoredStateText(
+  { service, objects }: RestoreStatePlan,
+  outcomes: readonly ObjectOutcome[],
+  undo: NextCommand,
+): string {
+  const byOutcome = grouped(outcomes, ({ outcome }) => outcome);
+  const restored = byOutcome.get('restored')?.length ?? 0;
+  const skipped = objects.filter(({ action }) => action === 'skip');
+  return listOf(
+    `Restored and read back ${restored} of ${plural(outcomes.length, 'object')} of ${service}.`,
+    ...[...byOutcome].map(([outcome, own]) => {
+      const statuses = [...new Set(own.flatMap(({ status }) => status ?? []))];
+      const detail = statuses.length > 0 ? ` (HTTP ${statuses.join(', ')})` : '';
+      return outcome !== 'restored' && `ATTENTION: ${EXPLANATIONS[outcome]}${detail}: ${listObjects(own)}.`;
+    }),
+    skipped.length > 0 &&
+      `ATTENTION: These objects were skipped, and are not repaired: ${listObjects(skipped)}.`,
+    `To put the replaced values back, run \`${undo}\`.`,
+  ).join('\n');
+}
