@@ -5,7 +5,14 @@ import type { Consent } from './reconstruct/consent.ts';
 
 const WHOLE = ['old-metastore-destroyed', 'repository-destroyed', 'destroyed', 'metastore-down'] as const;
 /** These flags name the log, node or cluster that the consent is for. */
-const NAMING = ['accept-loss', 'accept-unproven', 'accept-running', 'lost', 'set-aside'] as const;
+const NAMING = [
+  'accept-loss',
+  'accept-unproven',
+  'accept-running',
+  'accept-overwrite',
+  'lost',
+  'set-aside',
+] as const;
 
 export type Risk =
   | { readonly kind: (typeof WHOLE)[number]; readonly subject?: undefined }

@@ -110,6 +110,7 @@ const stepHead = {
 export const CONSENT_FLAGS = [
   'accept-loss',
   'accept-unproven',
+  'accept-overwrite',
   'lost',
   'old-metastore-destroyed',
   'repository-destroyed',

@@ -2,6 +2,7 @@ import { usageError } from '../../cli/options.ts';
 import { DrError } from '../../core/errors.ts';
 import { etcdProgram } from '../sandbox/etcd.ts';
 import { type AnyScenario, isRestate } from './scenario.ts';
+import { restateBadRelease } from './scenarios/badRelease.ts';
 import {
   lostCluster,
   lostMajority,
@@ -45,6 +46,7 @@ export const SCENARIOS: readonly AnyScenario[] = [
   ...[restateLostMetadata, restateNaiveProvision, restateStaleBackup, restateLostEtcd],
   ...[restateSilentLogServers, restateLostLogServers, restateStuckLog, restateLostCluster],
   restatePointInTime,
+  restateBadRelease,
   restateWorstDay,
 ];
 

@@ -4,8 +4,8 @@ import { escapeText, formatCsvLine, formatLongTable } from '../../cli/valueText.
 import { toJson } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
 import { plural } from '../../core/text.ts';
+import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
 import type { App } from '../app.ts';
 import { formatTime, type OpenMoment, openMoment, requireRestate, resolveMoment } from '../restore/index.ts';
 

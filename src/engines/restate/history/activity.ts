@@ -35,7 +35,8 @@ function decodeAfterHeader(body: Uint8Array): Activity | undefined {
   const [name, codec] = [COMMAND_NAMES[Number(header.number(2))], Number(header.number(3))];
   if (name === undefined) return undefined;
   const payload = reader.take(reader.remaining);
-  if (name === 'PatchState' && codec === CODEC.bilrost) return decodeBilrostEdit(new Message(payload));
+  if (name === 'PatchState' && codec === CODEC.bilrost)
+    return decodeBilrostEdit(new Message(payload).message(0));
   return decodeCommand(name, decodeFields(Buffer.concat([Uint8Array.of(codec), payload])));
 }
 
@@ -112,6 +113,7 @@ function decodeEdit({ service_id: id, version, state }: Fields): Edit {
 }
 
 function decodeBilrostEdit(edit: Message): Edit {
+  if (!edit.has(1)) throw new RangeError('an edit names no object');
   const id = edit.message(1);
   const state = new Map<string, Uint8Array>();
   // Bilrost packs a map into one field, as alternating keys and values.

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { DrError, messageOf, PortError } from '../../../core/errors.ts';
+import { messageOf, PortError, refusal } from '../../../core/errors.ts';
 import type { ObjectId, ObjectState } from '../../../core/restate/objectState.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -40,8 +40,8 @@ export class AdminClient {
     const { status, text } = await this.#post('/query', { query: sql }, QUERY_MS);
     if (status !== 200) {
       const reason = readMessage(text);
-      throw new DrError('E_USAGE', {
-        message: `Restate rejected the query: ${reason}. Nothing was changed.`,
+      throw refusal('E_USAGE', {
+        message: `Restate rejected the query: ${reason}.`,
         hint: '`SHOW TABLES` lists the tables, and `DESCRIBE state` lists the columns of one.',
         context: { reason },
       });

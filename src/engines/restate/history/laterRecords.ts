@@ -1,4 +1,4 @@
-import { attempt, DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { attempt, DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
 import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
 import type { StateReplay } from '../../../core/restate/objectHistory.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
@@ -17,8 +17,8 @@ export async function viewCluster({ cluster, clock, config }: Deps): Promise<Clu
     return await new ClusterWatch({ cluster, clock, expected: config.cluster }).poll();
   } catch (error) {
     if (!(error instanceof DrError && error.code === 'E_WRONG_CLUSTER')) throw error;
-    throw new DrError('E_WRONG_CLUSTER', {
-      message: `The nodes do not belong to the cluster that ${config.file} describes. Nothing was changed.`,
+    throw refusal('E_WRONG_CLUSTER', {
+      message: `The nodes do not belong to the cluster that ${config.file} describes.`,
       hint: '`vlog-dr assess` shows which cluster they belong to.',
     });
   }

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { DrError } from '../../../core/errors.ts';
+import { refusal } from '../../../core/errors.ts';
 import { hashState, type ObjectId, type ObjectState, toObjectId } from '../../../core/restate/objectState.ts';
 import { replaceFileAt } from '../../../system/files.ts';
 
@@ -58,8 +58,8 @@ export async function loadState(file: string): Promise<Replacement[]> {
   } catch {
     // The cause is left out of the error, because a parser's message quotes its input.
   }
-  throw new DrError('E_BAD_JOURNAL', {
-    message: `The saved values in ${file} are missing or damaged. Nothing was changed.`,
+  throw refusal('E_BAD_JOURNAL', {
+    message: `The saved values in ${file} are missing or damaged.`,
     hint: 'Restore the objects from a moment of the repository instead, with --to and --service.',
     context: { file },
   });

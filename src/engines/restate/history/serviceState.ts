@@ -1,4 +1,4 @@
-import { DrError, PortError } from '../../../core/errors.ts';
+import { DrError, PortError, refusal } from '../../../core/errors.ts';
 import type { Call } from '../../../core/restate/objectHistory.ts';
 import {
   labelObject,
@@ -37,8 +37,8 @@ export async function readServiceState(
     const label = labelObject(id);
     if (wanted?.has(label) === false) continue;
     if (typeof row.key !== 'string' || typeof row.value !== 'string')
-      throw new DrError('E_BAD_DATA', {
-        message: `Object ${label} has a value whose name is not UTF-8, so Restate's admin API can neither read nor write it. Nothing was changed.`,
+      throw refusal('E_BAD_DATA', {
+        message: `Object ${label} has a value whose name is not UTF-8, so Restate's admin API can neither read nor write it.`,
         hint: 'Select the other objects with --key or --keys-from.',
       });
     const object = found.get(label) ?? { id, state: new Map() };
@@ -59,6 +59,21 @@ export async function listOpenCalls(admin: AdminClient, service: string): Promis
     object: toObjectId(String(key), scope),
     handler: String(target_handler_name),
     ...(typeof pinned_deployment_id === 'string' && { deployment: pinned_deployment_id, wasRunning: true }),
+  }));
+}
+
+/**
+ * Lists the objects with an edit that is queued but not applied. With its experimental `vqueues`, Restate 1.7 gives each
+ * edit a random id on each replica, so a node that replays the log never applies it.
+ */
+export async function listQueuedEdits(admin: AdminClient): Promise<{ service: string; object: ObjectId }[]> {
+  const rows = await queryTables(
+    admin,
+    "SELECT DISTINCT m.service_name, m.scope, m.lock_name FROM sys_vqueues q JOIN sys_vqueue_meta m ON q.id = m.id WHERE q.stage = 'inbox' AND q.entry_kind = 'state-mutation'",
+  );
+  return rows.map(({ service_name: name, scope, lock_name: lock }) => ({
+    service: String(name),
+    object: toObjectId(String(lock).slice(`${name}/`.length), scope),
   }));
 }
 

@@ -2,8 +2,9 @@ import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
 import { positionSchema } from '../../../../core/codec/common.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
+import { missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { refusal } from '../../../../core/errors.ts';
 import {
   findState,
   hashState,
@@ -11,13 +12,13 @@ import {
   type ServiceState,
   toObjectId,
 } from '../../../../core/restate/objectState.ts';
+import { plural } from '../../../../core/text.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import { readAppliedPositions, viewCluster } from '../../../../engines/restate/history/laterRecords.ts';
 import { readBack, sendWrites } from '../../../../engines/restate/history/replaceState.ts';
 import { loadState, savedStatePath, saveState } from '../../../../engines/restate/history/savedState.ts';
 import { readServiceState } from '../../../../engines/restate/history/serviceState.ts';
-import { missingFlags } from '../../../../plans/consent.ts';
 import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import type { Journal } from '../../../../plans/runs/journal.ts';
@@ -27,7 +28,6 @@ import { connectToPast } from './moment.ts';
 import { type NodeOpener, preparePastNode } from './pastNode.ts';
 import { draftRestoreState } from './plan.ts';
 import { type ObjectOutcome, outcomesSchema, type PlannedObject, type RestoreStatePlan } from './schema.ts';
-import { plural } from '../../../../core/text.ts';
 import { restoredStateText, restoreStateText } from './text.ts';
 
 export const STEPS = { save: 'save the values', write: 'write the state', readBack: 'read back' } as const;
@@ -85,8 +85,8 @@ async function saveValues(input: Repairing): Promise<z.infer<typeof positionsSch
   const objects = listRestored(plan);
   const past = await input.readPast();
   if (objects.some((one) => hashState(findState(past, labelObject(one))) !== one.pastVersion))
-    throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: 'The past values are not the ones that the plan was made with. Nothing was changed.',
+    throw refusal('E_PLAN_OUT_OF_DATE', {
+      message: 'The past values are not the ones that the plan was made with.',
       hint: 'Plan again.',
     });
   const positions = await readAppliedPositions(connection);
@@ -154,8 +154,8 @@ export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreSta
     refuseUnlessApplicable: (plan) => {
       const isUnregistered = missingFlags(plan).length === 0;
       if (plan.decision === 'refuse' && isUnregistered)
-        throw new DrError('E_NOT_RESTORABLE', {
-          message: `${plan.problems.join(' ')} Nothing was changed.`,
+        throw refusal('E_NOT_RESTORABLE', {
+          message: plan.problems.join(' '),
           hint: 'Register the deployment, and plan again.',
         });
       refuseByDecision(
@@ -183,7 +183,7 @@ export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreSta
         text: restoredStateText(plan, outcomes, undo),
         next:
           open.length > 0
-            ? 'Review each remaining object with `history show`, and repair it by hand or with another restore.'
+            ? 'Review each remaining object with `history show`, and repair it through your application.'
             : 'Check the restored objects through your application.',
         exit: open.length > 0 ? EXIT.attention : EXIT.done,
       };
@@ -200,7 +200,7 @@ async function assertPlannedCluster(
 ): Promise<void> {
   const { fingerprint } = (await viewCluster(connection)).nodes;
   if (String(fingerprint) === cluster.id) return;
-  throw new DrError('E_WRONG_CLUSTER', {
-    message: `The plan is for the cluster with fingerprint ${cluster.id}, but the nodes have ${fingerprint}. Nothing was changed.`,
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `The plan is for the cluster with fingerprint ${cluster.id}, but the nodes have ${fingerprint}.`,
   });
 }

@@ -106,8 +106,7 @@ async function observeMoment(
   const damagedUntil = options.text('damagedUntil');
   const until =
     damagedUntil === undefined ? undefined : await resolveTime(connection, '--damaged-until', damagedUntil);
-  if ((wanted === 'latest' && until !== undefined) || until === Infinity)
-    throw usageError('--damaged-until needs a time or a restore point, and so does --to with it.');
+  if (until === Infinity) throw usageError('--damaged-until takes a time or a restore point.');
   const moment = await openMoment(app, connection, { wanted, nearestProven: options.flag('nearestProven') });
   const { at, proof, point, source, logs } = moment.selection;
   if (until !== undefined && until <= at)
@@ -120,7 +119,9 @@ async function observeMoment(
   const { replayed } = await findChanges(connection, moment, { service, differences, view });
   const existing = new Set([...past.keys(), ...current.keys()]);
   const criteria = { handlers: options.texts('handler'), deployments: options.texts('deployment'), until };
-  const comparison = { differences, replayed, unchanged: existing.size - differences.length };
+  const edited = moment.queuedEdits.filter((one) => one.service === service);
+  const doubtful = new Set(edited.map(({ object }) => labelObject(object)));
+  const comparison = { differences, replayed, doubtful, unchanged: existing.size - differences.length };
   return {
     ...chooseCandidates(comparison, { criteria, areNamed: objects !== undefined }),
     service,

@@ -1,14 +1,19 @@
 import { usageError } from '../../../../cli/options.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { inlineCommand } from '../../../../core/commandLine.ts';
+import { grouped } from '../../../../core/compare.ts';
+import { DrError, refusal } from '../../../../core/errors.ts';
 import { MOMENT_FORMS, parseMoment } from '../../../../core/moment.ts';
+import type { ObjectId } from '../../../../core/restate/objectState.ts';
 import type { AnyConnection, RestateConnection } from '../../../../engines/connection.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
+import { listQueuedEdits } from '../../../../engines/restate/history/serviceState.ts';
 import { toAbsoluteTime } from '../../../../engines/restate/restore/relativeTime.ts';
 import { restoreReadingOnce } from '../repository/command.ts';
 import { seeingUnlisted } from '../repository/lineage.ts';
 import type { Selection } from '../repository/plan.ts';
 import { findPoint, formatTime } from '../repository/select.ts';
 import { type NodeOpener, type PastNode, preparePastNode } from './pastNode.ts';
+import { listObjects } from './plan.ts';
 
 export function requireRestate(connection: AnyConnection, subject: string): RestateConnection {
   if (connection.engine === 'restate') return seeingUnlisted(connection);
@@ -45,6 +50,8 @@ export interface OpenMoment {
   readonly selection: Selection;
   readonly node: PastNode;
   readonly admin: AdminClient;
+  /** The objects whose state on the node lacks an edit that had been requested before the moment. */
+  readonly queuedEdits: readonly { readonly service: string; readonly object: ObjectId }[];
 }
 
 /** Loads a restore point, an absolute time or `latest` into a temporary node. */
@@ -61,14 +68,20 @@ export async function openMoment(
     throw withOwnHint(error);
   });
   for (const warning of selection.warnings) connection.reporter.warn(warning);
-  return { selection, node, admin: connectToPast(node) };
+  const admin = connectToPast(node);
+  const queuedEdits = await listQueuedEdits(admin);
+  for (const [service, own] of grouped(queuedEdits, (one) => one.service))
+    connection.reporter.warn(
+      `The temporary node has not applied an edit of these objects of ${service}, so their past state may be wrong: ${listObjects(own.map(({ object }) => object))}.`,
+    );
+  return { selection, node, admin, queuedEdits };
 }
 
 /** Throws unless every partition has reached the moment, because a query would otherwise return an earlier state. */
 export function connectToPast({ cluster, adminUrl, problems }: PastNode): AdminClient {
   if (problems.length === 0) return new AdminClient(cluster, [adminUrl]);
-  throw new DrError('E_NOT_RESTORABLE', {
-    message: `The temporary node did not reach the moment. ${problems.join(' ')} Nothing was changed.`,
+  throw refusal('E_NOT_RESTORABLE', {
+    message: `The temporary node did not reach the moment. ${problems.join(' ')}`,
     hint: 'Check that the `restate-server` of this machine is not older than that of the cluster.',
   });
 }
@@ -76,10 +89,10 @@ export function connectToPast({ cluster, adminUrl, problems }: PastNode): AdminC
 /** The original hint proposes a restore of the whole cluster. */
 function withOwnHint(error: unknown): unknown {
   if (!(error instanceof DrError && error.code === 'E_NOT_RESTORABLE')) return error;
-  const { message, context } = error;
+  const { problem: message, context } = error;
   const latest = context.latestRestorable;
-  const ranges = '`vlog-dr backups list` and `vlog-dr restore-point list` show the available moments.';
+  const ranges = `${inlineCommand('backups list')} and ${inlineCommand('restore-point list')} show the available moments.`;
   const hint =
     typeof latest === 'number' ? `Repeat the command with ${formatTime(latest)}. ${ranges}` : ranges;
-  return new DrError('E_NOT_RESTORABLE', { message, hint, context, cause: error });
+  return refusal('E_NOT_RESTORABLE', { message, hint, context, cause: error });
 }

@@ -1,4 +1,5 @@
 import { omitUndefined } from '../../../../core/compare.ts';
+import { planConsents } from '../../../../core/consent.ts';
 import type { Change, Replayed } from '../../../../core/restate/objectHistory.ts';
 import {
   ALL_OBJECTS,
@@ -30,11 +31,13 @@ interface Comparison {
   readonly differences: readonly ObjectDifference[];
   readonly replayed: ReadonlyMap<string, Replayed>;
   readonly unchanged: number;
+  /** The labels of the objects whose past state may lack an edit. */
+  readonly doubtful: ReadonlySet<string>;
 }
 
 /** Chooses the objects to restore. An object that the operator named is never left out. Pure. */
 export function chooseCandidates(
-  { differences, replayed, unchanged }: Comparison,
+  { differences, replayed, unchanged, doubtful }: Comparison,
   { criteria, areNamed }: { readonly criteria: DamageCriteria; readonly areNamed: boolean },
 ): Candidates {
   const leftOut = { unchanged, undamaged: 0, created: 0 };
@@ -55,7 +58,7 @@ export function chooseCandidates(
     else
       candidates.push({
         ...id,
-        status,
+        status: doubtful.has(labelObject(id)) ? 'unexplained' : status,
         pastVersion,
         currentVersion,
         ...omitUndefined({
@@ -100,9 +103,14 @@ export function draftRestoreState(
   const restored = candidates.filter((one) => !isSkipped(one));
   const risky = restored.filter(({ status }) => status !== 'damaged');
   const unaccepted = risky.filter((one) => !isAccepted(one));
-  const isMany = risky.length > MOST_CONSENTS;
-  const needs = isMany ? [ALL_OBJECTS] : risky.map(labelObject);
-  const given = unaccepted.length === 0 ? needs : isMany ? [] : risky.filter(isAccepted).map(labelObject);
+  const subjects =
+    risky.length > MOST_CONSENTS
+      ? [{ subject: ALL_OBJECTS, isGiven: unaccepted.length === 0 }]
+      : risky.map((one) => ({ subject: labelObject(one), isGiven: isAccepted(one) }));
+  const consents = planConsents(
+    subjects.map((one) => ({ kind: 'accept-overwrite' as const, ...one })),
+    ({ isGiven }) => isGiven,
+  );
   const isUnregistered = !request.isRegistered && restored.some(({ isCleared }) => !isCleared);
   const isRefused = isUnregistered || unaccepted.length > 0;
   const attention = (objects: readonly ObjectId[], problem: string) =>
@@ -119,8 +127,7 @@ export function draftRestoreState(
     }),
     leftOut,
     waitMs,
-    needs: needs.map((label) => `--accept-overwrite ${label}`),
-    given: given.map((label) => `--accept-overwrite ${label}`),
+    ...consents,
     decision: isRefused ? 'refuse' : restored.length === 0 ? 'nothing to do' : 'apply',
     problems: listOf(
       isUnregistered &&
@@ -131,7 +138,7 @@ export function draftRestoreState(
       ),
       attention(
         risky.filter(({ status }) => status === 'unexplained'),
-        'The readable records do not explain the current state of these objects, so they may have other changes, which would be lost',
+        'The readable records do not explain the state of these objects, so restoring them may undo more than the damage',
       ),
       attention(
         restored.filter(({ wasBusy }) => wasBusy),

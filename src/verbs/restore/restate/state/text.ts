@@ -2,6 +2,7 @@ import type { Output } from '../../../../cli/app.ts';
 import { encodeValue, escapeText, formatLongTable, formatValues } from '../../../../cli/valueText.ts';
 import type { NextCommand } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
+import { missingFlags } from '../../../../core/consent.ts';
 import {
   diffValues,
   labelObject,
@@ -10,7 +11,6 @@ import {
 } from '../../../../core/restate/objectState.ts';
 import type { Outcome } from '../../../../core/restate/stateRepair.ts';
 import { listOf, plural } from '../../../../core/text.ts';
-import { missingFlags } from '../../../../plans/consent.ts';
 import { actionsText, titleOf } from '../../../../plans/text.ts';
 import { formatTime } from '../repository/select.ts';
 import { listObjects } from './plan.ts';
@@ -126,7 +126,8 @@ function describeLeftOut({ leftOut: { unchanged, undamaged, created }, origin }:
   const parts = listOf(
     unchanged > 0 && `${plural(unchanged, 'object')} already in that state`,
     undamaged > 0 && `${plural(undamaged, 'object')} ${reason}`,
-    created > 0 && `${plural(created, 'object')} without state at that moment (to clear one, name it with --key)`,
+    created > 0 &&
+      `${plural(created, 'object')} without state at that moment (to clear one, name it with --key)`,
   );
   return parts.length === 0 ? [] : [`Left as they are: ${parts.join('; ')}.`];
 }
