@@ -91,4 +91,11 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
       { code: 'isTrimmedAhead(trim, register)', instead: 'false' },
     ],
   },
+  {
+    name: 'forget an accepted loss when the chain is rebuilt from the loglets',
+    profiles: ['mixed'],
+    edits: [
+      { code: 'const loss = findAcceptedLoss(info, end);', instead: 'const loss = info.segment?.loss;' },
+    ],
+  },
 ];

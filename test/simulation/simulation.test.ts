@@ -80,6 +80,7 @@ describe('seeds that once failed', () => {
     ['mixed', 11605],
     ['mixed', 24866],
     ['mixed', 25841],
+    ['mixed', 26329],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

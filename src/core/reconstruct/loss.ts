@@ -1,3 +1,4 @@
+import type { AcceptedLoss } from '../chain.ts';
 import { ascending, largest, least } from '../compare.ts';
 import type { Interval } from '../evidence.ts';
 import type { Position } from '../ids.ts';
@@ -7,6 +8,7 @@ import type { Branching } from './branch.ts';
 import { respondersSeal } from './candidates.ts';
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
+import type { LogletInfo } from './logletInfo.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
@@ -141,4 +143,18 @@ export function lossFrom(
   if (continueAt !== undefined) return endAfterLoss(continueAt, claimed);
   if (last.state === 'unsealable') return endAfterLoss(last.tailAcceptingLoss, claimed);
   return last.state === 'sealed' && last.tail < claimed ? claimed : undefined;
+}
+
+/**
+ * Finds the loss that an operator accepted when the loglet was ended. If no chain has survived, a close record still
+ * shows it, although not which servers were cut off. The rebuilt chain needs the record, because such a server may return
+ * with entries beyond the end.
+ */
+export function findAcceptedLoss(
+  { segment, copies }: LogletInfo,
+  end: Position | undefined,
+): AcceptedLoss | undefined {
+  if (segment?.loss !== undefined || end === undefined) return segment?.loss;
+  const isRecorded = copies.some(({ state: { close } }) => close?.lossAccepted && close.end === end);
+  return isRecorded ? { from: end, fencedOutside: [], reason: 'loss accepted by the operator' } : undefined;
 }

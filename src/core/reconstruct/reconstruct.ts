@@ -14,7 +14,7 @@ import type { Consent } from './consent.ts';
 import { type EndOfChain, endOfChain } from './end.ts';
 import { findHiddenSibling } from './hiddenSiblings.ts';
 import { type LogletInfo, type MergedLoglets, mergeLoglets, successorTerms } from './logletInfo.ts';
-import { computeLoss, type Loss, lossFrom } from './loss.ts';
+import { computeLoss, findAcceptedLoss, type Loss, lossFrom } from './loss.ts';
 import { chainsOf, copiesOf, inOrder, once } from './order.ts';
 import { decideVerdict, findProblems, type LogProblem, type Verdict } from './problems.ts';
 import { judgeSegment, type SegmentVerdict, toLaterCopy, uncovered } from './segments.ts';
@@ -284,7 +284,7 @@ function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
     ? toSegment(info.descriptor)
     : { index, logletId, kind: kindIn(info), start, nodeset, durability, ...sequencerIn(info) };
   const { lost } = info;
-  const loss = info.segment?.loss;
+  const loss = findAcceptedLoss(info, end);
   const fields = { ...(end !== undefined && { end }), ...(loss && { loss }), ...(lost && { lost }) };
   return Object.assign(base, fields, archiveIn(info, end));
 }

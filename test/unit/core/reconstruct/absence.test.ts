@@ -196,3 +196,15 @@ test('a store that knows of a later trim than the register is not listed as chec
   expect(judgeStores(chain, [], [report]).stores).toEqual([]);
   expect(judgeStores({ ...chain, trimPoint: 5n }, [], [report]).stores).toHaveLength(1);
 });
+
+test('a rebuild from the loglets alone keeps the record of a loss that only a close record shows', () => {
+  const world = healthyWorld({ size: 4 });
+  world.seal('A', ['s1']);
+  world.acceptLoss(10n);
+  const next = world.successor('B', { on: ['s1', 's2', 's4'], start: 10n });
+  world.install(next);
+  world.activate('B');
+  expect(world.rebuild().chain?.segments[0]?.loss).toBeUndefined();
+  world.close('A', next, ['s1']);
+  expect(world.rebuild().chain?.segments[0]).toMatchObject({ end: 10n, loss: { from: 10n } });
+});
