@@ -14,6 +14,7 @@ import {
 } from '@restatedev/restate-sdk';
 import { stringify } from 'yaml';
 import { LocalNodeControl } from '../../../src/engines/restate/nodes/local.ts';
+import { TaskPool } from '../../../src/system/concurrency.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { type CliOptions, startCli } from '../cli.ts';
 import { runMain, validated } from '../inProcess.ts';
@@ -195,6 +196,14 @@ tmp-dir = "${join(this.dir, 'tmp')}"
       const found = Object.values((await this.read(service)).get(` ${key}`) ?? {});
       return found.sort().join() === expected.join();
     });
+  }
+
+  /** Gives many carts the same state. This is much faster than calling a handler of each. */
+  async fill(keys: readonly string[], values: Record<string, string>): Promise<void> {
+    await TaskPool.each(keys, 64, (key) =>
+      post(`${this.#urls.admin}/services/cart/state`, { object_key: key, new_state: values }),
+    );
+    await eventually('the carts', async () => (await this.read()).size >= keys.length);
   }
 
   async read(service = 'cart'): Promise<Carts> {

@@ -1,0 +1,179 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ownTmpdir } from '../../support/cli.ts';
+import { type Carts, post, SECRET, Shop } from '../../support/restate/shop.ts';
+import { eventually } from '../../support/restate.ts';
+
+/** A bad release empties some carts, and an operator clears others by mistake. The tests build on each other. */
+
+const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
+const ODD = ["o'b\\'r\"ien\\", "x' OR '1'='1", 'a/b %2F', 'line\nbreak\u001b[31m', '日本語🛒', '=1+1'];
+const TIDIED = ['alice', 'used again', 'written', 'locked', 'busy', ...ODD];
+/** No URL can name these keys, so only the admin API can write to them. */
+const CLEARED = ['..', ''];
+
+const shop = await Shop.create();
+let moment: string;
+let badDeployment: string;
+let past: Carts;
+let damaged: Carts;
+
+beforeAll(async () => {
+  await shop.start();
+  await shop.follow();
+  for (const key of [...TIDIED, 'bystander', 'idle']) await shop.call('add', key, SECRET);
+  for (const key of CLEARED) await shop.edit('cart', key, { items: `["${SECRET}"]` });
+  await shop.call('attach', 'alice', { name: 'photo', hex: '00ff80' });
+  await shop.call('attach', 'alice', { name: '__proto__', hex: '' });
+  await shop.call('order/run', 'alice', SECRET);
+  past = await shop.read();
+  moment = await shop.markMoment();
+  badDeployment = await shop.deploy('bad');
+  for (const key of [...TIDIED, 'created']) await shop.call('tidy', key);
+  for (const key of CLEARED) await shop.edit('cart', key, {});
+  await shop.edit('order', 'alice', {});
+  await shop.deploy('fixed');
+  await shop.call('add', 'bystander', 'later');
+  await shop.awaitArchived();
+  // This change is only in the cluster's log.
+  await shop.stopFollowing();
+  await shop.call('add', 'used again', 'later');
+  damaged = await shop.read();
+});
+
+afterAll(() => shop.stop());
+
+const keysOf = (objects: readonly { key: string }[]) => objects.map(({ key }) => key).sort();
+const pick = (carts: Carts, keys: readonly string[]) => keys.map((key) => carts.get(` ${key}`));
+
+test('history show lists the calls and changes of one object, and not those of a workflow with the same key', async () => {
+  const { events } = await shop.json(0, 'history', 'show', 'cart', 'alice');
+  expect(events.filter(({ kind }: { kind: string }) => /set|clear|edit/.test(kind))).toMatchObject([
+    { handler: 'add', name: 'items', value: { utf8: `["${SECRET}"]` } },
+    { handler: 'attach', name: 'photo', value: { hex: '00ff80' } },
+    { handler: 'attach', name: '__proto__', value: { utf8: '' } },
+    { handler: 'tidy', kind: 'clear all', deployment: badDeployment },
+    { handler: 'tidy', name: 'tidied' },
+  ]);
+  const { stdout } = await shop.must(0, 'history', 'show', 'cart', '..', '--from', moment);
+  expect(stdout).toMatch(/^TIME.*\n\S+Z +\(admin API\) +cleared all state\n\n/);
+});
+
+test('history query prints CSV in which no key is a formula', async () => {
+  const sql = "SELECT NULL AS nothing, service_key FROM state WHERE service_key LIKE '=%'";
+  const { stdout } = await shop.must(0, 'history', 'query', '--at', moment, '--format', 'csv', sql);
+  expect(stdout).toBe(`"nothing","service_key"\r\n,"'=1+1"\r\n`);
+});
+
+test.each(['SIGINT', 'SIGKILL'] as const)('the node of history query is removed after %s', async (signal) => {
+  const TMPDIR = await ownTmpdir();
+  const args = [BIN, 'history', 'query', '--at', moment, '--json', '--config', shop.config];
+  const child = spawn(process.execPath, args, {
+    env: { ...process.env, TMPDIR },
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  const exited = once(child, 'exit');
+  try {
+    const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), exited]);
+    const ask = () => post(`${JSON.parse(line).adminUrl}/query`, { query: 'SELECT * FROM sys_deployment' });
+    expect(await ask()).toEqual({ rows: [] });
+    child.kill(signal);
+    expect(await exited).toEqual(signal === 'SIGINT' ? [0, null] : [null, signal]);
+    await eventually(
+      'the removal',
+      async () => !(await readdir(TMPDIR)).some((name) => name.includes('restore')),
+    );
+    await expect(ask()).rejects.toThrow();
+  } finally {
+    child.kill('SIGKILL');
+    await rm(TMPDIR, { recursive: true, force: true });
+  }
+});
+
+test('a moment outside the archive is refused, without advice to restore the whole cluster', async () => {
+  const { stdout } = await shop.run('restore', '--to', '2100-01-01T00:00:00Z', '--service', 'cart', '--json');
+  expect(JSON.parse(stdout).error).toMatchObject({
+    code: 'E_NOT_RESTORABLE',
+    hint: expect.stringMatching(/^Repeat the command with \d{4}-/),
+  });
+});
+
+test('history diff lists what changed, and escapes the keys for the terminal', async () => {
+  const { stdout } = await shop.must(0, 'history', 'diff', '--service', 'cart', '--from', moment);
+  expect(stdout).toMatch(/^bystander +items +\["sesame"\] +\["sesame","later"\]$/m);
+  expect(stdout).toMatch(/^alice +photo +0x00ff80 +\(none\)$/m);
+  expect(stdout).toContain('line\\nbreak\\u001b[31m');
+  expect(stdout).not.toContain('idle');
+});
+
+test('an object that changed again needs its own consent, even if the archive lacks that change', async () => {
+  const args = ['restore', '--to', moment, '--service', 'cart', '--handler', 'tidy', '--apply', '--yes'];
+  const { stdout, stderr } = await shop.must(4, ...args, '--json');
+  expect(JSON.parse(stdout).error.context.needs).toEqual(['--accept-overwrite used%20again']);
+  expect(stdout + stderr).not.toContain(SECRET);
+  expect(await shop.read()).toEqual(damaged);
+});
+
+test('a killed restore is resumed, reports the objects that were written meanwhile, and can be undone', async () => {
+  const keys = [...TIDIED, ...CLEARED, 'created'];
+  await writeFile(join(shop.dir, 'keys.json'), JSON.stringify({ objects: keys.map((key) => ({ key })) }));
+  const selection = ['--to', moment, '--service', 'cart', '--keys-from', 'keys.json', '--skip-changed'];
+  const plan = await shop.must(0, 'restore', ...selection, '--plan-out', 'plan.json');
+  expect(plan.stdout).toMatch(/^alice +items +\["sesame"\] +\(none\)$/m);
+
+  // The third record of the journal ends the step that saves the values, and the fifth the step that writes them.
+  expect((await shop.spawn(['apply', 'plan.json', '--yes'], { killAtRecord: 3 }).ended).signal).toBe(
+    'SIGKILL',
+  );
+  const [{ runId }] = JSON.parse((await shop.must(0, 'runs', 'list', '--json')).stdout).runs;
+  await shop.call('add', 'written', 'meanwhile');
+  const releases = [await shop.hold('locked'), await shop.hold('busy', 'meanwhile')];
+  expect((await shop.spawn(['runs', 'resume', runId], { killAtRecord: 3 }).ended).signal).toBe('SIGKILL');
+  await shop.call('add', '=1+1', 'after the write');
+  for (const release of releases) await release();
+  const { outcomes, savedTo, undo } = await shop.json(3, 'runs', 'resume', runId);
+
+  const others = outcomes.filter(({ outcome }: { outcome: string }) => outcome !== 'restored');
+  expect(others).toEqual(['busy', 'written'].map((key) => ({ key, outcome: 'changed' })));
+  const repaired = await shop.read();
+  const items = (key: string) =>
+    JSON.parse(Buffer.from(repaired.get(` ${key}`)?.items ?? '', 'hex').toString());
+  expect(['written', 'busy', '=1+1'].map(items)).toEqual([
+    ['meanwhile'],
+    ['meanwhile'],
+    [SECRET, 'after the write'],
+  ]);
+  const restored = keys.filter((key) => !['written', 'busy', '=1+1', 'used again'].includes(key));
+  expect(pick(repaired, restored)).toEqual(pick(past, restored));
+  const untouched = ['used again', 'bystander', 'idle'];
+  expect(pick(repaired, untouched)).toEqual(pick(damaged, untouched));
+
+  expect((await stat(savedTo)).mode & 0o077).toBe(0);
+  for (const file of ['plan.json', 'journal.jsonl'])
+    expect(await readFile(join(savedTo, '..', file), 'utf8')).not.toMatch(/sesame|c2VzYW1l|meanwhile/);
+
+  expect(undo).toBe(`vlog-dr restore --undo ${runId} --apply`);
+  const undone = await shop.json(
+    0,
+    'restore',
+    '--undo',
+    runId,
+    '--accept-overwrite',
+    '=1+1',
+    '--apply',
+    '--yes',
+  );
+  expect(keysOf(undone.outcomes)).toEqual([...restored, '=1+1'].sort());
+  expect(pick(await shop.read(), [...restored, '=1+1'])).toEqual(pick(damaged, [...restored, '=1+1']));
+});
+
+test('the state of a workflow is restored', async () => {
+  await shop.must(0, 'restore', '--to', moment, '--service', 'order', '--apply', '--yes');
+  expect(await shop.read('order')).toEqual(
+    new Map([[' alice', { status: Buffer.from(`"${SECRET}"`).toString('hex') }]]),
+  );
+});
