@@ -46,7 +46,10 @@ test('the version of a state is the one that Restate computes', () => {
 });
 
 test('different objects have different labels, which are single printable words other than `all`', () => {
-  const text = fc.oneof(fc.constantFrom('', 'all', '%61ll', '""', 'a', 'a/a', '/'), fc.string({ unit: 'binary' }));
+  const text = fc.oneof(
+    fc.constantFrom('', 'all', '%61ll', '""', 'a', 'a/a', '/'),
+    fc.string({ unit: 'binary' }),
+  );
   const ids = fc.tuple(text, fc.option(text)).map(([key, scope]) => toObjectId(key, scope));
   fc.assert(
     fc.property(ids, ids, (a, b) => {
@@ -65,13 +68,31 @@ describe('an object that differs from its past state', () => {
   test.each([
     ['damaged', 'one call wrote to it', damage, 'bad', none],
     ['damaged', 'a later call only read it', [...damage, call(2, 'get')], 'bad', none],
-    ['damaged', 'another service has the same key', [...damage, call(2, 'run', 'order'), set(2, 'z')], 'bad', none],
+    [
+      'damaged',
+      'another service has the same key',
+      [...damage, call(2, 'run', 'order'), set(2, 'z')],
+      'bad',
+      none,
+    ],
     ['damaged', 'Restate ignored a later edit', [...damage, edit('stale', 'z')], 'bad', none],
     ['damaged', 'the named handler wrote to it twice', twice, 'worse', tidy],
     ['changed again', 'two calls wrote to it and the damage is not described', twice, 'worse', none],
     ['changed again', 'a write is later than the damage', twice, 'worse', { ...tidy, until: 2 }],
-    ['changed again', 'another handler wrote before the damage', [call(2, 'add'), set(2, 'y'), ...damage], 'bad', tidy],
-    ['changed again', 'a later call wrote the same value', [...damage, call(2, 'add'), set(2, 'bad')], 'bad', tidy],
+    [
+      'changed again',
+      'another handler wrote before the damage',
+      [call(2, 'add'), set(2, 'y'), ...damage],
+      'bad',
+      tidy,
+    ],
+    [
+      'changed again',
+      'a later call wrote the same value',
+      [...damage, call(2, 'add'), set(2, 'bad')],
+      'bad',
+      tidy,
+    ],
     ['changed again', 'it was edited later', [...damage, edit('bad', 'z')], 'z', tidy],
     ['unexplained', 'the records end before its last change', damage, 'later', tidy],
     ['unexplained', 'no record is readable', [], 'bad', none],
@@ -81,7 +102,9 @@ describe('an object that differs from its past state', () => {
 
   test('has the changes of a call that was made before the moment', () => {
     const open = [{ invocation: id(1), object, handler: 'tidy' }];
-    expect(diagnoseObject(replay('good', [set(1, 'bad')], open), version('bad'), tidy).status).toBe('damaged');
+    expect(diagnoseObject(replay('good', [set(1, 'bad')], open), version('bad'), tidy).status).toBe(
+      'damaged',
+    );
   });
 });
 
@@ -90,11 +113,21 @@ describe('a conditional write', () => {
   test.each([
     ['restored', 'the object has the new state', [], 'good'],
     ['pending', 'the object still has the old state', [call(1, 'hold'), write], 'bad'],
-    ['restored', 'a call that was made after it changed the object', [write, call(1, 'add'), set(1, 'y')], 'y'],
+    [
+      'restored',
+      'a call that was made after it changed the object',
+      [write, call(1, 'add'), set(1, 'y')],
+      'y',
+    ],
     ['restored', 'a later call brought the old state back', [write, call(1, 'add'), set(1, 'bad')], 'bad'],
     ['changed', 'a call wrote first', [call(1, 'add'), set(1, 'y'), write], 'y'],
     ['changed', 'it waited behind a call that wrote', [call(1, 'add'), write, set(1, 'y')], 'y'],
-    ['changed', 'an unknown call may have come first', [write, set(1, 'x'), call(2, 'add'), set(2, 'y')], 'y'],
+    [
+      'changed',
+      'an unknown call may have come first',
+      [write, set(1, 'x'), call(2, 'add'), set(2, 'y')],
+      'y',
+    ],
     ['changed', 'the log is unreadable', [], 'y'],
   ])('counts as %s if %s', (outcome, _, activities, found) => {
     const versions = { before: version('bad'), after: version('good'), found: version(found) };

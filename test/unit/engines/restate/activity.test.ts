@@ -11,7 +11,12 @@ describe.each(Object.entries(RECORDS))('the records of Restate %s', (_, records)
   const decode = (name: string) => decodeActivity(Buffer.from(records[name] ?? '', 'base64'));
 
   test('are decoded', () => {
-    expect(decode('call')).toMatchObject({ kind: 'call', service: 'cart', object: { key: 'alice' }, handler: 'attach' });
+    expect(decode('call')).toMatchObject({
+      kind: 'call',
+      service: 'cart',
+      object: { key: 'alice' },
+      handler: 'attach',
+    });
     expect(decode('set')).toMatchObject({ kind: 'set', name: 'photo', value: Buffer.of(0, 255, 128) });
     expect(decode('clearAll')).toMatchObject({ kind: 'clear all' });
     expect(decode('edit')).toMatchObject({

@@ -23,11 +23,16 @@ describe('the objects of a restore', () => {
     const replayed = new Map(
       Object.entries(writers).flatMap(([key, handler]) => {
         const changes = [{ at: 1, call: { invocation: 'inv', object: { key }, handler: handler ?? '' } }];
-        return handler ? [[key, { changes, version: hashState(bad ?? NO_STATE), hasUnknownWriter: false }]] : [];
+        return handler
+          ? [[key, { changes, version: hashState(bad ?? NO_STATE), hasUnknownWriter: false }]]
+          : [];
       }),
     );
     const comparison = { differences, replayed, unchanged: 0, doubtful: new Set(doubtful) };
-    const { candidates } = chooseCandidates(comparison, { criteria: { handlers, deployments: [] }, areNamed });
+    const { candidates } = chooseCandidates(comparison, {
+      criteria: { handlers, deployments: [] },
+      areNamed,
+    });
     return Object.fromEntries(candidates.map(({ key, status }) => [key, status]));
   };
 
@@ -36,7 +41,11 @@ describe('the objects of a restore', () => {
   });
 
   test('are those that the handler wrote to, or may have', () => {
-    expect(choose(['tidy'], false)).toEqual({ tidied: 'damaged', spawned: 'damaged', unknown: 'unexplained' });
+    expect(choose(['tidy'], false)).toEqual({
+      tidied: 'damaged',
+      spawned: 'damaged',
+      unknown: 'unexplained',
+    });
   });
 
   test('include every named object, with a consent if the handler did not damage it', () => {
@@ -49,7 +58,11 @@ describe('the objects of a restore', () => {
 });
 
 describe('the plan', () => {
-  const candidate = (key: string, status: Candidate['status'] = 'changed again', scope?: string): Candidate => ({
+  const candidate = (
+    key: string,
+    status: Candidate['status'] = 'changed again',
+    scope?: string,
+  ): Candidate => ({
     key,
     ...(scope && { scope }),
     status,
@@ -87,7 +100,12 @@ describe('the plan', () => {
 
   test('skips only the objects that lack a consent', () => {
     const { objects, decision } = plan(mixed, { skipChanged: true, acceptOverwrite: ['d'] });
-    expect([decision, ...objects.map(({ action }) => action)]).toEqual(['apply', 'restore', 'skip', 'restore']);
+    expect([decision, ...objects.map(({ action }) => action)]).toEqual([
+      'apply',
+      'restore',
+      'skip',
+      'restore',
+    ]);
   });
 
   test('does not extend a consent to the same key in another scope', () => {
@@ -97,7 +115,10 @@ describe('the plan', () => {
 
   test('asks for `all` if many objects need a consent, and is not satisfied by some of them', () => {
     const many = [...'abcde'].map((key) => candidate(key));
-    expect(plan(many, { acceptOverwrite: ['a'] })).toMatchObject({ needs: ['--accept-overwrite all'], given: [] });
+    expect(plan(many, { acceptOverwrite: ['a'] })).toMatchObject({
+      needs: ['--accept-overwrite all'],
+      given: [],
+    });
     expect(plan(many, { acceptOverwrite: ['all'] }).decision).toBe('apply');
   });
 
@@ -108,7 +129,12 @@ describe('the plan', () => {
 
 test('a file of keys has lines or a JSON result, and is never empty', () => {
   expect(parseKeyFile('f', '\uFEFFa b\r\n\nc\n', undefined)).toEqual([{ key: 'a b' }, { key: 'c' }]);
-  const rows = JSON.stringify({ rows: [{ service_key: 'a\nb', scope: null }, { service_key: '', scope: 's' }] });
+  const rows = JSON.stringify({
+    rows: [
+      { service_key: 'a\nb', scope: null },
+      { service_key: '', scope: 's' },
+    ],
+  });
   expect(parseKeyFile('f', rows, undefined)).toEqual([{ key: 'a\nb' }, { key: '', scope: 's' }]);
   for (const text of ['', '{"objects": []}', '{"error": {}}', '{"objects": [{"key": "\\ud800"}]}'])
     expect(() => parseKeyFile('f', text, undefined)).toThrow(expect.objectContaining({ code: 'E_USAGE' }));
