@@ -6,6 +6,7 @@ import { logsText } from '../../core/logNames.ts';
 import { diffObjects, labelObject } from '../../core/restate/objectState.ts';
 import { hasCriteria, matchesCriteria } from '../../core/restate/stateRepair.ts';
 import { listOf, plural } from '../../core/text.ts';
+import type { ClusterView } from '../../engines/restate/archive/clusterWatch.ts';
 import { AdminClient } from '../../engines/restate/history/adminClient.ts';
 import { viewCluster } from '../../engines/restate/history/laterRecords.ts';
 import { readServiceState } from '../../engines/restate/history/serviceState.ts';
@@ -34,9 +35,9 @@ export const diffCommand: Command<App, 'history diff'> = async (app, _, options)
   const from = await resolveMoment(connection, '--from', fromText);
   const to = toText && (await resolveMoment(connection, '--to', toText));
   // Two past moments can be compared without the cluster, which then only supplies records that are not archived.
-  const view = await (to === undefined
-    ? viewCluster(connection)
-    : ignorePortError(() => viewCluster(connection)));
+  let view: ClusterView | undefined;
+  if (to === undefined) view = await viewCluster(connection);
+  else if (hasCriteria(criteria)) view = await ignorePortError(() => viewCluster(connection));
   const earlier = await open(from);
   const later = to === undefined ? undefined : await open(to);
   const [fromAt, toAt] = [earlier.selection.at, later?.selection.at];

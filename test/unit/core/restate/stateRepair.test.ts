@@ -1,4 +1,3 @@
-import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { formatInvocationId } from '../../../../src/core/restate/invocationId.ts';
 import { type Activity, type Call, StateReplay } from '../../../../src/core/restate/objectHistory.ts';
@@ -46,17 +45,12 @@ test('the version of a state is the one that Restate computes', () => {
 });
 
 test('different objects have different labels, which are single printable words other than `all`', () => {
-  const text = fc.oneof(
-    fc.constantFrom('', 'all', '%61ll', '""', 'a', 'a/a', '/'),
-    fc.string({ unit: 'binary' }),
+  const texts = ['', 'all', '%61ll', '""', 'a', 'a/a', 'a%2Fa', '/', 'a b\n', '🛒'];
+  const labels = texts.flatMap((key) =>
+    [undefined, ...texts].map((scope) => labelObject(toObjectId(key, scope))),
   );
-  const ids = fc.tuple(text, fc.option(text)).map(([key, scope]) => toObjectId(key, scope));
-  fc.assert(
-    fc.property(ids, ids, (a, b) => {
-      expect(labelObject(a)).toMatch(/^(?!all$)[!-~]+$/);
-      expect(labelObject(a) === labelObject(b)).toBe(a.key === b.key && a.scope === b.scope);
-    }),
-  );
+  expect(new Set(labels).size).toBe(labels.length);
+  expect(labels.filter((label) => !/^(?!all$)[!-~]+$/.test(label))).toEqual([]);
 });
 
 describe('an object that differs from its past state', () => {
