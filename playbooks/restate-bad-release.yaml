@@ -7,7 +7,7 @@ symptom: >-
 severity: planned
 drivers: [restate]
 minutes: { least: 5, most: 60 }
-appliesWhen: { backup: some, metaStore: [ok, degraded], writable: true }
+appliesWhen: { backup: some, metaStore: [ok, degraded], writable: true, not: { finding: WRONG_CLUSTER } }
 now: >-
   The repository holds the state of every object before the damage. That state can be put back into the running cluster, one
   object at a time. Promises, timers, journals and the effects on other objects are not restored.
@@ -102,6 +102,7 @@ steps:
       The moment is loaded into a temporary node, and compared with the running cluster. Objects that have other changes
       than the damage are skipped, and so are those that a call changes during the repair.
     command: restore --to ${moment} --service ${service} --handler ${handler} --skip-changed
+    needs: { writable: true, not: { finding: WRONG_CLUSTER } }
     ifItFails: Some objects may be restored already, and no others were changed. Resume the playbook.
     undo: The output names the command that puts the replaced values back.
   - do: run
@@ -113,6 +114,7 @@ steps:
       The moment is loaded into a temporary node, and compared with the running cluster. Objects that have other changes
       than the damage are skipped, and so are those that a call changes during the repair.
     command: restore --to ${moment} --service ${service} --deployment ${deployment} --skip-changed
+    needs: { writable: true, not: { finding: WRONG_CLUSTER } }
     ifItFails: Some objects may be restored already, and no others were changed. Resume the playbook.
     undo: The output names the command that puts the replaced values back.
   - do: run
@@ -124,6 +126,7 @@ steps:
       The moment is loaded into a temporary node, and compared with the running cluster. Objects that have other changes
       than the damage are skipped, and so are those that a call changes during the repair.
     command: restore --to ${moment} --service ${service} --keys-from ${keys} --skip-changed
+    needs: { writable: true, not: { finding: WRONG_CLUSTER } }
     ifItFails: Some objects may be restored already, and no others were changed. Resume the playbook.
     undo: The output names the command that puts the replaced values back.
 afterwards:

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { TaskPool } from '../../../src/system/concurrency.ts';
 import { realClock } from '../../support/realClock.ts';
-import { SECRET, Shop } from '../../support/restate/shop.ts';
+import { AFTER_ONE_STEP, SECRET, Shop } from '../../support/restate/shop.ts';
 
 const PAGE = await readFile(new URL('../../../docs/operations/restate-history.md', import.meta.url), 'utf8');
 /** The values in the page's worked example. */
@@ -75,8 +75,8 @@ test('following the manual repairs 100 of 10,000 objects under load', async () =
   const restore = fromPage('restore --to', { moment });
   expect((await shop.must(0, ...restore)).stdout).toContain('restore 100 objects of cart');
 
-  // The third record of the journal ends the step that saves the values.
-  const running = shop.spawn([...restore, '--apply', '--yes'], { killAtRecord: 3 });
+  // The run is killed after it has saved the values.
+  const running = shop.spawn([...restore, '--apply', '--yes'], AFTER_ONE_STEP);
   expect((await running.ended).signal).toBe('SIGKILL');
   await shop.call('add', written, 'during the repair');
   const [{ runId }] = JSON.parse((await shop.must(0, 'runs', 'list', '--json')).stdout).runs;

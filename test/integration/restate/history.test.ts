@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ownTmpdir } from '../../support/cli.ts';
-import { type Carts, post, SECRET, Shop } from '../../support/restate/shop.ts';
+import { AFTER_ONE_STEP, type Carts, post, SECRET, Shop } from '../../support/restate/shop.ts';
 import { eventually } from '../../support/restate.ts';
 
 /** A bad release empties some carts, and an operator clears others by mistake. The tests build on each other. */
@@ -125,14 +125,12 @@ test('a killed restore is resumed, reports the objects that were written meanwhi
   const plan = await shop.must(0, 'restore', ...selection, '--plan-out', 'plan.json');
   expect(plan.stdout).toMatch(/^alice +items +\["sesame"\] +\(none\)$/m);
 
-  // The third record of the journal ends the step that saves the values, and the fifth the step that writes them.
-  expect((await shop.spawn(['apply', 'plan.json', '--yes'], { killAtRecord: 3 }).ended).signal).toBe(
-    'SIGKILL',
-  );
+  // The first process is killed after it has saved the values, and the second after it has written them.
+  expect((await shop.spawn(['apply', 'plan.json', '--yes'], AFTER_ONE_STEP).ended).signal).toBe('SIGKILL');
   const [{ runId }] = JSON.parse((await shop.must(0, 'runs', 'list', '--json')).stdout).runs;
   await shop.call('add', 'written', 'meanwhile');
   const releases = [await shop.hold('locked'), await shop.hold('busy', 'meanwhile')];
-  expect((await shop.spawn(['runs', 'resume', runId], { killAtRecord: 3 }).ended).signal).toBe('SIGKILL');
+  expect((await shop.spawn(['runs', 'resume', runId], AFTER_ONE_STEP).ended).signal).toBe('SIGKILL');
   await shop.call('add', '=1+1', 'after the write');
   for (const release of releases) await release();
   const { outcomes, savedTo, undo } = await shop.json(3, 'runs', 'resume', runId);

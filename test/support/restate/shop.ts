@@ -26,6 +26,9 @@ import { configureSnapshots, keepSnapshotsInS3 } from './partitionSnapshots.ts';
 /** Every value that the tests store contains this word, so that they can search logs and journals for values. */
 export const SECRET = 'sesame';
 
+/** Kills a command as soon as it has completed one step of a run. */
+export const AFTER_ONE_STEP: CliOptions = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"type":"done"' } };
+
 /** The state of a service as the running cluster reports it: hexadecimal values by name, by `SCOPE KEY`. */
 export type Carts = Map<string, Record<string, string>>;
 
