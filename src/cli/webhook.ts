@@ -1,4 +1,5 @@
 import { messageOf } from '../core/errors.ts';
+import { backOffMs, rest } from '../system/retry.ts';
 import type { Cli, Clusters, Endpoints, Files } from './app.ts';
 import { type Options, usageError } from './options.ts';
 
@@ -93,7 +94,7 @@ class Webhook {
           return warn(
             `The webhook did not accept the ${event === 'alarm' ? 'alarm' : 'end of'} ${code}: ${messageOf(error)}`,
           );
-        await clock.sleep(FIRST_PAUSE_MS * 2 ** (tries - 1), this.#ended.signal).catch(() => undefined);
+        await rest(clock, backOffMs({ firstMs: FIRST_PAUSE_MS }, tries - 1), this.#ended.signal);
       }
     }
   }

@@ -1,10 +1,9 @@
 import { pasteable } from '../cli/typed.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
-import { durationText } from '../core/text.ts';
 import { describeRunHead, fenced, list, report, section, table } from '../guide/report.ts';
 import { listSteps } from '../plans/runs/store.ts';
 import type { App } from '../verbs/app.ts';
-import { describeRunPlan } from '../verbs/runs/command.ts';
+import { describeRunPlan, toStepRow } from '../verbs/runs/command.ts';
 import { renderPage } from './html.ts';
 import { capture, type Wrapper } from './wrapper.ts';
 
@@ -36,14 +35,7 @@ function print({ out, typed }: App, markdown: string, format: string | undefined
 
 async function writeRunReport(app: App, runId: string): Promise<string> {
   const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
-  const steps = listSteps(records).map(
-    ({ step, outcome, startedAt, finishedAt = startedAt, message = '' }) => [
-      step,
-      outcome,
-      durationText(finishedAt - startedAt),
-      message,
-    ],
-  );
+  const steps = listSteps(records).map(toStepRow);
   return report(
     `${summary.command} of ${head.cluster.name}`,
     list([

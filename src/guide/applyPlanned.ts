@@ -17,22 +17,8 @@ import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
 import type { RunStep } from './format.ts';
 import { commandText, consentExplained, describePlan, stepExplained } from './text.ts';
 
-/**
- * Runs a command that makes a plan, with the same plan, review and apply flow as on the command line.
- *
- *   1. Make the plan, save it in a file, and record its id in the journal.
- *   2. If it needs consents that the playbook may offer, ask for each one and plan again with those flags.
- *   3. Apply the file, which shows the plan and asks for the usual confirmation.
- *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a decision about
- *      them.
- *
- * If the process is killed before step 3, nothing has changed and the command is planned again. If it is killed during
- * step 3, the run of that plan is found and resumed.
- */
-export const applyPlanned = { hasBegun, goOn: resumeEarlierRun, fromNew };
-
 /** Whether anything may have been changed by this step. */
-async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<boolean> {
+export async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<boolean> {
   for (const event of progress.events) {
     if (event.type === 'ran' && event.step === step.id) return true;
     if (event.type !== 'planned' || event.step !== step.id) continue;
@@ -42,7 +28,7 @@ async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<b
 }
 
 /** Resumes the run of an earlier plan of this step, if there is one. */
-async function resumeEarlierRun(context: Context, step: RunStep, item: string): Promise<boolean> {
+export async function resumeEarlierRun(context: Context, step: RunStep, item: string): Promise<boolean> {
   const { runner, progress } = context;
   const planned = progress.planned(step.id, item);
   const begun = planned && (await runner.findRun(planned.planId));
@@ -56,7 +42,19 @@ async function resumeEarlierRun(context: Context, step: RunStep, item: string): 
   return await unlessOutOfDate(context, step, planned, resume);
 }
 
-async function fromNew(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
+/**
+ * Runs a command that makes a plan, with the same plan, review and apply flow as on the command line.
+ *
+ *   1. Make the plan, save it in a file, and record its id in the journal.
+ *   2. If it needs consents that the playbook may offer, ask for each one and plan again with those flags.
+ *   3. Apply the file, which shows the plan and asks for the usual confirmation.
+ *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a decision about
+ *      them.
+ *
+ * If the process is killed before step 3, nothing has changed and the command is planned again. If it is killed during
+ * step 3, the run of that plan is found and resumed.
+ */
+export async function applyPlanned(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { runner, progress, options } = context;
   for (let isFirst = true; ; isFirst = false) {
     const withConsents = [...command, ...progress.consents(step.id, item).flatMap(toArguments)];

@@ -1,3 +1,4 @@
+import { consentFlagSchema, decodeConsent } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
 import type { GuidedQuestion } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
@@ -79,7 +80,7 @@ function nobodyAnswers(question: Question): DrError {
   const key = answerKey(question);
   return new DrError('E_NO_INPUT', {
     message: `"${message}" cannot be asked, because there is no terminal, or \`--no-input\` or CI is set. Nothing was changed by this step.`,
-    hint: `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}${key.endsWith('.apply') ? ', or give --yes' : ''}.`,
+    hint: `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}${question.question === 'apply' ? ', or give --yes' : ''}.`,
     context: { flag: '--answers', key },
   });
 }
@@ -92,9 +93,9 @@ function takes({ kind, choices, word, secret }: Question): string {
 
 /** The key of an answer in an answers file: `rebuild`, `rebuild.apply`, `rebuild.accept-loss.1`, `retire.s1.destroyed`. */
 export function answerKey({ step, item, question }: Pick<Question, 'step' | 'item' | 'question'>): string {
-  return [step, item ?? '', question.replace(/^--/, '').replace(' ', '.')]
-    .filter((part) => part !== '')
-    .join('.');
+  const flag = consentFlagSchema.safeParse(question).data;
+  const { kind, subject } = flag === undefined ? { kind: question, subject: undefined } : decodeConsent(flag);
+  return [step, item, kind, subject].filter(Boolean).join('.');
 }
 
 /** Returns the answers that were given in a run. */

@@ -4,6 +4,7 @@ import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import { parseMoment } from '../core/moment.ts';
+import type { AnyConnection } from '../engines/connection.ts';
 import { toAbsoluteTime } from '../engines/restate/restore/relativeTime.ts';
 import type { Prompter } from '../system/ports.ts';
 import type { App } from '../verbs/app.ts';
@@ -55,6 +56,15 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     });
     if (invocation === undefined) throw new Error(`${command.join(' ')} is not a command to run`);
     return invocation;
+  };
+  // Each use gets new connections, because an old connection might not show what a recovery has changed.
+  const connected = async <T>(use: (connection: AnyConnection) => Promise<T>): Promise<T> => {
+    const inner = await app.within(invocationOf(['assess']).values, {});
+    try {
+      return await use(await inner.app.connectAny());
+    } finally {
+      await inner.cleanUp();
+    }
   };
   // The last assessment is cached until an action runs or a minute passes, because assessing a thousand logs takes
   // seconds.
@@ -111,11 +121,17 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     observe: () => {
       const now = app.clock.now();
       if (seen === undefined || now - seen.at > LOOK_HOLDS_MS)
-        seen = { at: now, assessment: observe(app, invocationOf(['assess'])) };
+        seen = { at: now, assessment: connected(assessAny) };
       return seen.assessment;
     },
-    toAbsoluteTime: (text) =>
-      resolveTime({ ...app, reporter: pages.reporter }, invocationOf(['assess']), text),
+    toAbsoluteTime: async (text) => {
+      if (parseMoment(text) === undefined) return text;
+      return await connected(async (connection) =>
+        connection.engine === 'restate'
+          ? toAbsoluteTime({ ...connection, reporter: pages.reporter }, text)
+          : text,
+      );
+    },
     findFile: async (name) => ({ path: app.absolute(name), exists: await app.exists(name) }),
     pause: () => anew(() => app.clock.sleep(PAUSE_MS, app.signal)),
     plans: playbookCommands(app.commandTable).plans,
@@ -139,29 +155,6 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     pass: (command) => runInvocation(app, invocationOf(command, [])),
     resume: (runId) => anew(() => runCommand(['runs', 'resume', runId])),
   };
-}
-
-/** Assesses over new connections, because an old connection might not show what a recovery has changed. */
-async function observe(app: App, { values }: Invocation<App>): Promise<Assessment> {
-  const inner = await app.within(values, {});
-  try {
-    return await assessAny(await inner.app.connectAny());
-  } finally {
-    await inner.cleanUp();
-  }
-}
-
-async function resolveTime(app: App, { values }: Invocation<App>, text: string): Promise<string> {
-  if (parseMoment(text) === undefined) return text;
-  const inner = await app.within(values, {});
-  try {
-    const connection = await inner.app.connectAny();
-    return connection.engine === 'restate'
-      ? await toAbsoluteTime({ ...connection, reporter: app.reporter }, text)
-      : text;
-  } finally {
-    await inner.cleanUp();
-  }
 }
 
 async function readSavedPlan(app: App, file: string): Promise<Planned | undefined> {

@@ -1,7 +1,7 @@
 /** Converts playbooks that were written for dda11f9d: users' files, and the copies saved with runs. */
 
 /** Finding codes that were renamed, with their current names. */
-export const RENAMED_FINDINGS: Readonly<Record<string, string>> = {
+const RENAMED_FINDINGS: Readonly<Record<string, string>> = {
   BACKUP_NONE: 'BACKUP_MISSING',
   EVIDENCE: 'REGISTERS_DIFFER',
   FOREIGN_CLUSTER: 'WRONG_CLUSTER',

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { findingSchema, type ReportedFinding, type WithCommand } from '../core/findings/causes.ts';
+import { runSummarySchema } from '../plans/runs/journal.ts';
 import { playbookSchema } from './format.ts';
 import { playbookEventSchema } from './progress.ts';
 
@@ -114,6 +115,6 @@ export type LintedFile = z.infer<typeof playbookLintSchema>['files'][number];
 export const playbookReportSchema = z.object({
   runId: z.string(),
   playbook: z.string(),
-  state: z.enum(['running', 'done', 'failed', 'interrupted', 'refused', 'killed', 'unreadable']),
+  state: runSummarySchema.shape.state,
   events: z.array(z.object({ at: z.number(), event: playbookEventSchema })),
 });

@@ -1,7 +1,7 @@
 import { shellText } from '../core/commandLine.ts';
 import { DrError } from '../core/errors.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
-import { applyPlanned, assertSucceeded, nameOf } from './applyPlanned.ts';
+import { applyPlanned, assertSucceeded, nameOf, resumeEarlierRun } from './applyPlanned.ts';
 import { answerTo } from './ask.ts';
 import { unfit } from './choose.ts';
 import { addressIn, type ConditionInput, filled, holds, placeholdersIn, unmet } from './conditions.ts';
@@ -103,7 +103,7 @@ async function runFor(context: Context, step: RunStep, item: string): Promise<bo
     runner.say(notPlannedText(unanswered.map((id) => `The answer to ${id}.`)));
     return true;
   }
-  if (await applyPlanned.goOn(context, step, item)) return true;
+  if (await resumeEarlierRun(context, step, item)) return true;
   const input = await gatherInput(context, step.needs, step.verify);
   const notSo = step.needs === undefined ? [] : unmet(step.needs, input);
   if (notSo.length > 0) {
@@ -116,7 +116,7 @@ async function runFor(context: Context, step: RunStep, item: string): Promise<bo
   }
   const command = buildCommand(step, item, progress.answers);
   if (runner.plans(command) && step.review === undefined)
-    await applyPlanned.fromNew(context, step, { item, command });
+    await applyPlanned(context, step, { item, command });
   else await runPlain(context, step, { item, command });
   return true;
 }

@@ -5,7 +5,7 @@ import { DrError } from '../core/errors.ts';
 import type { JournalRecord } from '../plans/runs/journal.ts';
 import type { OpenRun } from '../plans/runs/store.ts';
 import type { App } from '../verbs/app.ts';
-import { applyPlanned } from './applyPlanned.ts';
+import { hasBegun } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';
 import { type Context, gatherInput, Navigation, type PlaybookOptions } from './context.ts';
@@ -163,7 +163,7 @@ export async function walk(context: Context): Promise<Ended> {
 async function doStep(context: Context, step: Step): Promise<void> {
   const { runner, playbook, options, record } = context;
   const reasons = step.when === undefined ? [] : unmet(step.when, await gatherInput(context, step.when));
-  if (reasons.length > 0 && !(step.do === 'run' && (await applyPlanned.hasBegun(context, step)))) {
+  if (reasons.length > 0 && !(step.do === 'run' && (await hasBegun(context, step)))) {
     runner.say(leftOutText(step));
     return await finish(context, step, { outcome: 'left out', because: reasons.join(' ') });
   }

@@ -156,3 +156,11 @@ export function ifNeeded<Context>(
     isNeeded: (context) => isNeeded(context) && step.isNeeded?.(context) !== false,
   }));
 }
+
+/** The first step of a plan that may be applied long after it was made. `run` throws if the plan no longer holds. */
+export function checkStep<Context>(
+  run: Step<Context>['run'],
+  describe = 'Check that nothing has changed since the plan was made.',
+): Step<Context> {
+  return { name: 'check the plan', isReadOnly: true, describe, run };
+}

@@ -1,4 +1,5 @@
 import { consentFlags } from '../core/commandLine.ts';
+import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
 import { describeDurability, type NodesetMember } from '../core/durability.ts';
 import type { Interval } from '../core/evidence.ts';
@@ -74,9 +75,9 @@ export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean })
 /** The limit on lines of one kind. More would bury the important ones. */
 const MOST_LINES = 10;
 
-export function truncateLines(lines: readonly string[]): readonly string[] {
-  if (lines.length <= MOST_LINES) return lines;
-  return [...lines.slice(0, MOST_LINES), `  … and ${lines.length - MOST_LINES} more (--json lists all)`];
+export function truncateLines(lines: readonly string[], most = MOST_LINES): readonly string[] {
+  if (lines.length <= most) return lines;
+  return [...lines.slice(0, most), `  … and ${lines.length - most} more (--json lists all)`];
 }
 
 interface PlanEnding {
@@ -129,14 +130,11 @@ interface Said {
 
 /** Prints one line for all logs that share the same text: `Logs 1–60: …`. */
 export function byLogs(all: readonly Said[], indent = ''): string[] {
-  const groups = new Map<string, string[]>();
-  for (const { logId, text } of all) {
-    const group = groups.get(text);
-    if (group === undefined) groups.set(text, [logId]);
-    else group.push(logId);
-  }
-  const shown = [...groups].slice(0, MOST_GROUPS);
-  const left = [...groups].slice(MOST_GROUPS).flatMap(([, logs]) => logs);
+  const groups = [...grouped(all, ({ text }) => text)].map(
+    ([text, own]) => [text, own.map(({ logId }) => logId)] as const,
+  );
+  const shown = groups.slice(0, MOST_GROUPS);
+  const left = groups.slice(MOST_GROUPS).flatMap(([, logs]) => logs);
   return listOf(
     ...shown.map(([text, logs]) => `${indent}${capital(logsText(logs))}: ${text}`),
     left.length > 0 && `${indent}And ${left.length} more logs: \`--verbose\` shows every one.`,

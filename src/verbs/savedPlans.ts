@@ -25,7 +25,7 @@ import { retirePlanSchema } from './retire/plan.ts';
 import { sealPlanSchema } from './seal/native/plan.ts';
 import { endLogPlanSchema } from './seal/restate/plan.ts';
 
-export const severalLogsPlanSchema = z.strictObject({
+const severalLogsPlanSchema = z.strictObject({
   ...severalLogsShape,
   logs: z.array(z.discriminatedUnion('kind', [reconfigurePlanSchema, sealPlanSchema])),
 });
@@ -34,7 +34,7 @@ export const severalLogsResultDocumentSchema = plannedResult(severalLogsPlanSche
   results: z.array(severalLogsResultSchema),
 });
 
-export const anyPlanSchema = z.discriminatedUnion('kind', [
+const anyPlanSchema = z.discriminatedUnion('kind', [
   planSchema,
   sealPlanSchema,
   reconfigurePlanSchema,

@@ -4,7 +4,7 @@ import { withDocuments } from '../wrapper.ts';
 /** Adds the fields that `assess --json` had for Restate in dda11f9d. */
 export const withAssessFields = withDocuments(addAssessFields);
 
-export function addAssessFields(assessment: Assessment): object {
+function addAssessFields(assessment: Assessment): object {
   if (assessment.cluster.engine !== 'restate') return assessment;
   const { logServers, logs } = assessment;
   // The earlier fields name a node by its id, such as N1.

@@ -25,7 +25,7 @@ export type RunHead = z.infer<typeof runHeadSchema>;
 /**
  * A step's `begin` record is written before the step does anything, and its `done` record once its effects are durable.
  */
-export const journalRecordSchema = z.discriminatedUnion('type', [
+const journalRecordSchema = z.discriminatedUnion('type', [
   runHeadSchema,
   z.strictObject({ type: z.literal('resumed'), at }),
   z.strictObject({ type: z.literal('begin'), step: text, at }),
@@ -101,14 +101,6 @@ export interface Journal {
   report(): readonly StepReport[];
 }
 
-function finishedSteps(records: readonly JournalRecord[]): Map<string, { result: unknown; at: number }> {
-  const finished = new Map<string, { result: unknown; at: number }>();
-  for (const record of records) {
-    if (record.type === 'done') finished.set(record.step, { result: record.result, at: record.at });
-  }
-  return finished;
-}
-
 interface JournalDeps {
   readonly runId: string;
   readonly sink: JournalSink;
@@ -138,24 +130,26 @@ export function memoryJournal(deps: Omit<JournalDeps, 'sink'>): {
   return { journal: createJournal({ ...deps, sink }), records };
 }
 
+type Finished = Extract<JournalRecord, { type: 'done' }>;
+
 class RecordedJournal implements Journal {
   readonly runId: string;
   readonly #sink: JournalSink;
   readonly #clock: Clock;
-  readonly #finished: ReadonlyMap<string, { result: unknown; at: number }>;
+  readonly #finished: ReadonlyMap<string, Finished>;
   readonly #reports = new Map<string, StepReport>();
 
   constructor({ runId, sink, clock, earlier = [] }: JournalDeps) {
     this.runId = runId;
     this.#sink = sink;
     this.#clock = clock;
-    this.#finished = finishedSteps(earlier);
+    this.#finished = new Map(earlier.filter((one) => one.type === 'done').map((one) => [one.step, one]));
   }
 
   async step<T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T): Promise<T> {
     if (this.#reports.has(name)) throw new Error(`step ${name} is listed twice`);
     const before = this.#finished.get(name);
-    if (before !== undefined) return this.#skip(name, before, decode);
+    if (before !== undefined) return this.#skip(before, decode);
     const startedAt = this.#clock.now();
     this.#reports.set(name, { step: name, outcome: 'unfinished', startedAt });
     await this.#sink.append({ type: 'begin', step: name, at: startedAt });
@@ -175,17 +169,11 @@ class RecordedJournal implements Journal {
     return [...this.#reports.values()];
   }
 
-  #skip<T>(name: string, before: { result: unknown; at: number }, decode?: (stored: unknown) => T): T {
-    this.#reports.set(name, {
-      step: name,
-      outcome: 'done',
-      startedAt: before.at,
-      finishedAt: before.at,
-      skipped: true,
-    });
+  #skip<T>({ step: name, at, result }: Finished, decode?: (stored: unknown) => T): T {
+    this.#reports.set(name, { step: name, outcome: 'done', startedAt: at, finishedAt: at, skipped: true });
     if (decode === undefined) return undefined as T;
     try {
-      return decode(before.result);
+      return decode(result);
     } catch (cause) {
       throw new DrError('E_BAD_JOURNAL', {
         message: `The journal of run ${this.runId} holds an unreadable result for step "${name}". That step was completed; nothing further was done.`,

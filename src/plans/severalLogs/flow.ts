@@ -2,7 +2,7 @@ import { type Options, parseLogId, usageError } from '../../cli/options.ts';
 import { lastSegment, type Segment } from '../../core/chain.ts';
 import { commandOn, consentFlags } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isFailure } from '../../core/errors.ts';
 import { commandFor, verbFor } from '../../core/findings/causes.ts';
 import { severityOf } from '../../core/findings/findings.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
@@ -186,7 +186,7 @@ async function applyPart<P extends LogPlan>(
     const isClean = verb.isClean(await runProcedure({ ...procedure, steps }, input));
     return { logId, outcome: isClean ? 'done' : 'attention' };
   } catch (error) {
-    if (!(error instanceof DrError) && !isPortError(error)) throw error;
+    if (!isFailure(error)) throw error;
     const code = error instanceof DrError ? { code: error.code } : {};
     const own = new Set(listActions(steps).map(({ step }) => step));
     const isChanged = listChanges(steps, input.journal.report()).some(({ step }) => own.has(step));

@@ -7,7 +7,7 @@ import { listOf } from '../../core/text.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
+import { checkStep, type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import { observeAdmit } from './observe.ts';
 import { type AdmitPlan, draftAdmit } from './plan.ts';
@@ -16,12 +16,7 @@ import { type AdmitPlan, draftAdmit } from './plan.ts';
 function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
   return {
     steps: [
-      {
-        name: 'check the plan',
-        isReadOnly: true,
-        describe: 'Check that nothing has changed since the plan was made.',
-        run: assertHolds,
-      },
+      checkStep(assertHolds),
       {
         name: 'admit',
         describe: `Admit store ${storeId} of ${server} at generation ${generation && describeGeneration(generation)}.`,

@@ -7,9 +7,7 @@ import type { AdmitPlanInput } from './plan.ts';
 
 export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
   if (!cluster.logServers.has(server))
-    throw refusal('E_UNKNOWN_SERVER', {
-      message: `${server} is not in the configuration.`,
-    });
+    throw refusal('E_UNKNOWN_SERVER', { message: `${server} is not in the configuration.` });
   const observation = await observe(cluster);
   const { repository } = cluster.snapshots ?? {};
   // An unreachable repository may hold records of an existing cluster, so this cluster must not be treated as new.

@@ -12,21 +12,18 @@ import type { Assessment } from './result.ts';
 import { assessLine, assessTexts, nextAfterAssess } from './text.ts';
 import { seenSince, type Watched, watchTexts } from './watch.ts';
 
+type AssessApp = Cli & Files & Clusters & Endpoints;
+
 const DEFAULT_INTERVAL_S = 5;
 
 /**
  * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing is
  * reachable.
  */
-export const assessCommand: Command<Cli & Files & Clusters & Endpoints, 'assess'> = async (
-  app,
-  _,
-  options,
-) => {
+export const assessCommand: Command<AssessApp, 'assess'> = async (app, _, options) => {
   const isWatch = options.flag('watch');
   const page = options.text('html');
-  if (!isWatch && options.text('webhookFile') !== undefined)
-    throw usageError('--webhook-file requires --watch.');
+  if (!isWatch) options.refuse(['webhookFile'], 'requires --watch');
   if (isWatch && page !== undefined) throw usageError('--html cannot be combined with --watch.');
   const connection = await app.connectAny();
   const intervalMs = options.duration('interval', { bare: SECOND_MS }) ?? DEFAULT_INTERVAL_S * SECOND_MS;
@@ -55,7 +52,7 @@ export function assessAny(connection: AnyConnection): Promise<Assessment> {
  * Assesses until interrupted. Redraws one screen, or prints a line for each assessment if the output cannot be redrawn.
  */
 async function watch(
-  app: Cli & Files & Clusters & Endpoints,
+  app: AssessApp,
   connection: AnyConnection,
   { intervalMs, options }: { readonly intervalMs: number; readonly options: Options<'assess'> },
 ): Promise<never> {

@@ -105,12 +105,10 @@ function logsSummary({ logs }: Assessment): string[] {
     unproven.length === 0
       ? 'the reachable servers prove every chain'
       : `the reachable servers do not prove the chains of ${logsText(unproven)}`;
-  return [
-    ...folded(
-      isNow ? `${capital(proof)}.` : `If the MetaStore were lost now: ${proof}.`,
-      `Logs        ${unproven.length === 0 ? 'OK  ' : 'WARN'}  `,
-    ),
-  ];
+  return folded(
+    isNow ? `${capital(proof)}.` : `If the MetaStore were lost now: ${proof}.`,
+    `Logs        ${unproven.length === 0 ? 'OK  ' : 'WARN'}  `,
+  );
 }
 
 function noted(told: readonly Shown[]): string[] {

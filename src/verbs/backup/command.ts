@@ -79,8 +79,7 @@ async function backupRegisters(
   connection: RestateConnection,
   options: Options<'backup'>,
 ): Promise<ExitCode> {
-  if (options.texts('log').length > 0)
-    throw usageError('--log does not apply to Restate, which keeps the chains of all logs in one register.');
+  options.refuse(['log'], 'does not apply to Restate, which keeps the chains of all logs in one register');
   const stage = app.reporter.stage('backing up the registers');
   const saved = await backupSet(setBackupDeps(connection));
   const { id = '', outcome, because, versions = {} } = saved.registers ?? {};

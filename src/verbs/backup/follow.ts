@@ -47,8 +47,7 @@ export async function follow(
   connection: AnyConnection,
   options: Options<'backup'>,
 ): Promise<ExitCode> {
-  if (options.texts('log').length > 0)
-    throw usageError('--log cannot be combined with --follow, which backs up every log.');
+  options.refuse(['log'], 'cannot be combined with --follow, which backs up every log');
   const checkOptions = await parseCheckOptions(connection, options);
   const webhook = await openWebhook(app, options);
   const emit = (event: FollowEvent) => {
@@ -267,8 +266,7 @@ function parseOptions(options: Options<'backup'>): FollowDeps['options'] {
   const assessMs = options.duration('assessEvery', { bare: SECOND_MS, least: 0 });
   return {
     ...FOLLOW_DEFAULTS,
-    ...(checkMs === undefined ? {} : { checkMs }),
-    ...(assessMs === undefined ? {} : { assessMs }),
+    ...omitUndefined({ checkMs, assessMs }),
     verifyAfterUpload: options.flag('verifyAfterUpload'),
   };
 }

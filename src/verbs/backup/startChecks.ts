@@ -1,5 +1,6 @@
 import type { Cli, Servers } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
+import { MIB } from '../../core/quantities.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import type { CountedRepository } from '../../engines/follow/checks/countedRepository.ts';
 import type { Inspector } from '../../engines/follow/checks/inspection.ts';
@@ -30,7 +31,6 @@ interface CheckParts {
   readonly emit: (event: FollowEvent) => void;
 }
 
-const MIB = 1024 * 1024;
 const BUDGET_MIB = 256;
 
 /** Rejects wrong options, and a machine that cannot run the test, before the follower writes anything. */

@@ -52,8 +52,7 @@ export const backupsListCommand: Command<Cli & Clusters, 'backups list'> = async
 async function listRestate(app: Cli, connection: RestateConnection): Promise<ExitCode> {
   const deps = openBranches(connection);
   const current = await findCurrentBranch(deps);
-  const list = (fingerprint: bigint) =>
-    listSets({ ...deps, expected: { ...deps.expected, fingerprint } }, app.clock.now());
+  const list = (fingerprint: bigint) => listSets(deps.backups, fingerprint, app.clock.now());
   const own = await list(current);
   const found = await findBranches(deps, current);
   const branches: NonNullable<BackupsListResult['branches']> = [];

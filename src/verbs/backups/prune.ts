@@ -5,6 +5,7 @@ import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
+import { DAY_MS } from '../../core/quantities.ts';
 import { type BackupDeps, backupDeps, dataDeps, formatId, mapLogs } from '../../engines/backups.ts';
 import { neededByPoints } from '../../engines/restorePoints.ts';
 import { truncateLines } from '../../plans/text.ts';
@@ -19,7 +20,6 @@ import type { BackupsPruneResult } from './results.ts';
 import { choosePruneRetention, countedFromText } from './retention.ts';
 import { findSources } from './sources.ts';
 
-const DAY_MS = 86_400_000;
 /** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
 const AT_A_TIME = 8;
 

@@ -13,7 +13,6 @@ import {
   toProblemReport,
 } from '../../engines/restate/archive/summary.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
-import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
 import { truncateLines } from '../../plans/text.ts';
 import type { ArchiveProblem } from '../../repository/restate/records/format.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
@@ -110,17 +109,14 @@ async function verifyBranch(
   };
 }
 
-/** The number of backups that a listing reads concurrently. */
-export const SETS_AHEAD = 16;
-
 /** Lists the backups oldest first, including damaged ones. */
 export async function listSets(
-  { backups, expected }: SetBackupDeps,
+  backups: SetBackups,
+  fingerprint: bigint,
   now: number,
 ): Promise<BackupsListResult> {
-  const fingerprint = expected.fingerprint ?? (await theOnlyCluster(backups));
   const snapshots: BackupsListResult['snapshots'] = [];
-  for await (const item of mapAhead(await backups.list(fingerprint), SETS_AHEAD, (ref) =>
+  for await (const item of mapAhead(await backups.list(fingerprint), SETS_AT_A_TIME, (ref) =>
     backups.read(ref),
   )) {
     const { ref } = item;

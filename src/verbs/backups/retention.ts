@@ -1,7 +1,8 @@
 import type { Options } from '../../cli/options.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
-import { momentText } from '../../core/text.ts';
+import { DAY_MS } from '../../core/quantities.ts';
+import { listOf, momentText } from '../../core/text.ts';
 import { describeRetention, formatDuration, listRetentionOwners } from '../../engines/retention.ts';
 import type { Repository } from '../../repository/repository.ts';
 import {
@@ -12,7 +13,6 @@ import {
 } from '../../repository/retentionPolicy.ts';
 import type { Reporter } from '../../system/ports.ts';
 
-const DAY_MS = 86_400_000;
 const SNAPSHOTS_KEPT = 100;
 
 /** The snapshots, or Restate's register sets, that a prune keeps. One is kept if either rule keeps it. */
@@ -76,10 +76,10 @@ export async function choosePruneRetention(
 export function retentionText({ policy, damage }: StoredRetention): string[] {
   if (damage !== undefined) return [`DAMAGED ${damage.key}: ${damage.problem} The retention is unknown.`];
   const [follower, prune] = [describeRetention(policy), describePruneRetention(policy)];
-  return [
-    ...(follower === '' ? [] : [`Retention of the follower: ${follower}`]),
-    ...(prune === '' ? [] : [`Retention of a prune without options: at least ${prune}`]),
-  ];
+  return listOf(
+    follower !== '' && `Retention of the follower: ${follower}`,
+    prune !== '' && `Retention of a prune without options: at least ${prune}`,
+  );
 }
 
 function describePruneRetention({ keepSnapshots, keepSnapshotsForMs }: RetentionPolicy): string {

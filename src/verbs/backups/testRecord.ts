@@ -1,6 +1,6 @@
 import type { Cli, Servers } from '../../cli/app.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { isFailure } from '../../core/errors.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { AnyConnection } from '../../engines/connection.ts';
 import { theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
@@ -54,7 +54,7 @@ export async function recordTest(
     await results.add(result, clock.now());
   };
   const outcome = await test().catch(async (error: unknown) => {
-    if (error instanceof DrError || isPortError(error)) await store({ problems: [error.message] });
+    if (isFailure(error)) await store({ problems: [error.message] });
     throw error;
   });
   await store(outcome);

@@ -8,6 +8,7 @@ import type { Connection } from '../../engines/connection.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { finishPlan, nextByDecision, type PlanApp, runPlan } from '../../plans/flow.ts';
 import { hasWork } from '../../plans/plan.ts';
+import { rest } from '../../system/retry.ts';
 import { fenceKind, planFence } from './apply.ts';
 import type { FencePlan } from './plan.ts';
 
@@ -26,7 +27,7 @@ export const fenceCommand: Command<PlanApp, 'fence'> = async (app, _, options) =
   });
 };
 
-export async function planNow({ cluster }: Connection): Promise<FencePlan> {
+async function planNow({ cluster }: Connection): Promise<FencePlan> {
   return planFence({ observation: await observe(cluster), clusterName: cluster.name });
 }
 
@@ -58,8 +59,7 @@ export async function watch(
           app.reporter.warn(`Not fenced yet: ${error.message} Still watching, and will retry.`);
         trouble = error.message;
       }
-    // An abort ends the sleep, and the loop condition then ends the loop.
-    await app.clock.sleep(everyMs, app.signal).catch(() => undefined);
+    await rest(app.clock, everyMs, app.signal);
   }
   return EXIT.interrupted;
 }

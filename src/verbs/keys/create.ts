@@ -7,6 +7,9 @@ import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { PrivateKey } from '../../repository/signed/key.ts';
 
+type KeysApp = Cli & Files & Clusters;
+type KeyOptions = Options<'keys create' | 'keys rotate'>;
+
 /** The printed result. A key is identified by its public key, `ed25519:…`. */
 export const keyMadeSchema = z.object({
   key: z.string(),
@@ -18,28 +21,25 @@ export const keyMadeSchema = z.object({
  * `keys create`: creates a cluster's first key. It only writes the key file, because the configuration decides which
  * keys are trusted.
  */
-export const keysCreateCommand: Command<Cli & Files & Clusters, 'keys create'> = async (app, _, options) => {
+export const keysCreateCommand: Command<KeysApp, 'keys create'> = async (app, _, options) => {
   if (options.flag('encryption')) return createIdentity(app, options);
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
     throw usageError('The configuration already has keys. Use `vlog-dr keys rotate` to create the next one.');
   const { key, file, configured } = await makeKey(app, config, options);
-  app.out.result({ key, file }, () =>
-    [
-      `Wrote the private key to ${file}. Keep a copy outside this cluster and its repository.`,
-      '',
-      'Add these lines under `repository:` in the configuration of every machine, starting with this one:',
-      ...draftKeys({ trusted: [key], file: configured }, { isNew: true }),
-      '',
-      'From then on, only signed objects are trusted. To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
-      'Run it again when the last machine has the key.',
-    ].join('\n'),
-  );
-  return EXIT.done;
+  return print(app, { key, file }, [
+    `Wrote the private key to ${file}. Keep a copy outside this cluster and its repository.`,
+    '',
+    'Add these lines under `repository:` in the configuration of every machine, starting with this one:',
+    ...draftKeys({ trusted: [key], file: configured }, { isNew: true }),
+    '',
+    'From then on, only signed objects are trusted. To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
+    'Run it again when the last machine has the key.',
+  ]);
 };
 
 /** `keys rotate`: creates the next key. Every reader must trust it before any machine signs with it. */
-export const keysRotateCommand: Command<Cli & Files & Clusters, 'keys rotate'> = async (app, _, options) => {
+export const keysRotateCommand: Command<KeysApp, 'keys rotate'> = async (app, _, options) => {
   if (options.flag('encryption')) return rotateIdentity(app, options);
   const config = await app.anyConfig();
   const trusted = config.repository?.keys?.trusted;
@@ -47,24 +47,18 @@ export const keysRotateCommand: Command<Cli & Files & Clusters, 'keys rotate'> =
     throw usageError('The configuration has no key. Use `vlog-dr keys create` to create the first one.');
   const { key, file, configured } = await makeKey(app, config, options);
   const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --confirm\``);
-  app.out.result({ key, file }, () =>
-    [
-      `Wrote the next private key to ${file}. Follow these steps in order:`,
-      `1. Add '${key}' to \`repository.keys.trusted\` on every machine.`,
-      `2. Set \`repository.keys.file\` to ${configured} on every machine that writes.`,
-      '3. On one of those machines, keep the objects that the old key has signed:',
-      ...old,
-      '4. Remove the old key from `trusted` on every machine, and delete its file.',
-      'While two keys are trusted, a recovery cannot use the repository to prove where a log ends.',
-    ].join('\n'),
-  );
-  return EXIT.done;
+  return print(app, { key, file }, [
+    `Wrote the next private key to ${file}. Follow these steps in order:`,
+    `1. Add '${key}' to \`repository.keys.trusted\` on every machine.`,
+    `2. Set \`repository.keys.file\` to ${configured} on every machine that writes.`,
+    '3. On one of those machines, keep the objects that the old key has signed:',
+    ...old,
+    '4. Remove the old key from `trusted` on every machine, and delete its file.',
+    'While two keys are trusted, a recovery cannot use the repository to prove where a log ends.',
+  ]);
 };
 
-async function createIdentity(
-  app: Cli & Files & Clusters,
-  options: Options<'keys create' | 'keys rotate'>,
-): Promise<ExitCode> {
+async function createIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCode> {
   const config = await app.anyConfig();
   const keys = config.repository?.keys;
   if (keys === undefined)
@@ -76,24 +70,18 @@ async function createIdentity(
       'The configuration already has recipients. Use `vlog-dr keys rotate --encryption` to create the next one.',
     );
   const { key, file, configured } = await makeIdentity(app, config, options);
-  app.out.result({ key, file }, () =>
-    [
-      `Wrote the identity to ${file}. Encrypted backups cannot be read without it, so keep a copy outside this cluster and its repository.`,
-      '',
-      'Copy the file to every machine, then add these lines under `keys:` in each configuration:',
-      ...draftKeys({ recipients: [key], identity: configured }, { isNew: false }),
-      '',
-      'Existing backups stay unencrypted.',
-    ].join('\n'),
-  );
-  return EXIT.done;
+  return print(app, { key, file }, [
+    `Wrote the identity to ${file}. Encrypted backups cannot be read without it, so keep a copy outside this cluster and its repository.`,
+    '',
+    'Copy the file to every machine, then add these lines under `keys:` in each configuration:',
+    ...draftKeys({ recipients: [key], identity: configured }, { isNew: false }),
+    '',
+    'Existing backups stay unencrypted.',
+  ]);
 }
 
 /** An identity file can hold several identities, so older backups stay readable after a rotation. */
-async function rotateIdentity(
-  app: Cli & Files & Clusters,
-  options: Options<'keys create' | 'keys rotate'>,
-): Promise<ExitCode> {
+async function rotateIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCode> {
   const config = await app.anyConfig();
   const { identity, recipients } = config.repository?.keys ?? {};
   if (identity === undefined || recipients === undefined)
@@ -101,15 +89,12 @@ async function rotateIdentity(
       'The configuration has no recipients. Use `vlog-dr keys create --encryption` to create the first one.',
     );
   const { key, file } = await makeIdentity(app, config, options);
-  app.out.result({ key, file }, () =>
-    [
-      `Wrote the next identity to ${file}. Follow these steps in order:`,
-      `1. Copy it to every machine, and append it to the old identity file: \`cat ${shellText([file])} >> ${shellText([identity])}\``,
-      `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
-      'Keep the old identity: existing backups cannot be read without it.',
-    ].join('\n'),
-  );
-  return EXIT.done;
+  return print(app, { key, file }, [
+    `Wrote the next identity to ${file}. Follow these steps in order:`,
+    `1. Copy it to every machine, and append it to the old identity file: \`cat ${shellText([file])} >> ${shellText([identity])}\``,
+    `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
+    'Keep the old identity: existing backups cannot be read without it.',
+  ]);
 }
 
 interface Made {
@@ -122,22 +107,14 @@ interface Made {
   readonly configured: string;
 }
 
-async function makeKey(
-  app: Cli & Files & Clusters,
-  config: AnyConfig,
-  options: Options<'keys create' | 'keys rotate'>,
-): Promise<Made> {
+async function makeKey(app: KeysApp, config: AnyConfig, options: KeyOptions): Promise<Made> {
   const { key, pem } = PrivateKey.generate();
   const id = key.text.slice('ed25519:'.length, 'ed25519:'.length + 8);
   return { key: key.text, ...(await writeSecret(app, config, options, [`repository-key-${id}.pem`, pem])) };
 }
 
 /** Writes the same file format as `age-keygen`. */
-async function makeIdentity(
-  app: Cli & Files & Clusters,
-  config: AnyConfig,
-  options: Options<'keys create' | 'keys rotate'>,
-): Promise<Made> {
+async function makeIdentity(app: KeysApp, config: AnyConfig, options: KeyOptions): Promise<Made> {
   const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
   const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
   const text = `# public key: ${recipient}\n${identity}\n`;
@@ -146,13 +123,18 @@ async function makeIdentity(
 
 /** Writes the file next to the configuration, unless `--out` gives another path. */
 async function writeSecret(
-  app: Cli & Files & Clusters,
+  app: KeysApp,
   config: AnyConfig,
-  options: Options<'keys create' | 'keys rotate'>,
+  options: KeyOptions,
   [name, text]: readonly [name: string, text: string],
 ): Promise<Omit<Made, 'key'>> {
   const directory = app.absolute(config.file).replace(/[^/]*$/, '');
   const file = app.absolute(options.text('out') ?? directory + name);
   await app.writeNewText(file, text);
   return { file, configured: file.startsWith(directory) ? file.slice(directory.length) : file };
+}
+
+function print({ out }: KeysApp, made: z.infer<typeof keyMadeSchema>, lines: readonly string[]): ExitCode {
+  out.result(made, () => lines.join('\n'));
+  return EXIT.done;
 }

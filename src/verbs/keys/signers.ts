@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { Cli, Clusters, Command, Endpoints } from '../../cli/app.ts';
+import type { Cli, Clusters, Command, Endpoints, Output } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
 import { nextCommand } from '../../core/commandLine.ts';
@@ -7,6 +7,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { decryptedRepository, readKeys } from '../../engines/signing.ts';
+import { truncateLines } from '../../plans/text.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { listLineage } from '../../repository/restate/bases/origins.ts';
 import { type RepositoryKeys, SignedRepository } from '../../repository/signed/signedRepository.ts';
@@ -155,7 +156,7 @@ async function listKeys({ raw, signed, keys, recipients, prefixes }: Signers): P
 const NAMED = 20;
 
 function textOf(
-  table: (head: readonly string[], rows: readonly (readonly string[])[]) => string,
+  table: Output['table'],
   { repository, isSigned, keys, recipients, kept, unused }: KeysList,
 ): string {
   if (!isSigned)
@@ -168,16 +169,14 @@ function textOf(
     ]),
     ...(kept > 0 ? [['', 'signed by a revoked key, and kept', String(kept)]] : []),
   ];
-  const more = unused.length > NAMED ? [`  … and ${unused.length - NAMED} more (--json lists all)`] : [];
   return listOf(
     table(['key', '', 'objects'], rows),
     recipients.length > 0 && `This machine encrypts new objects for ${recipients.join(', ')}.`,
-    ...(unused.length === 0
-      ? []
-      : [
-          `${unused.length} objects in ${repository} are not signed by a trusted key, and are ignored:`,
-          ...unused.slice(0, NAMED).map(({ name }) => `  ${name}`),
-          ...more,
-        ]),
+    unused.length > 0 &&
+      `${unused.length} objects in ${repository} are not signed by a trusted key, and are ignored:`,
+    ...truncateLines(
+      unused.map(({ name }) => `  ${name}`),
+      NAMED,
+    ),
   ).join('\n');
 }

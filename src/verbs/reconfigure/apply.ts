@@ -1,19 +1,19 @@
 import { type Chain, lastSegment } from '../../core/chain.ts';
-import { describeDurability, sameDurability } from '../../core/durability.ts';
+import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal } from '../../core/errors.ts';
-import { replicaGroups } from '../../core/stripes.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { LogVerb } from '../../plans/severalLogs/flow.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
+import { checkStep, type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
 import { rulesFor } from './observe.ts';
-import { type Placement, placementText, toPlacement } from './placement.ts';
+import { placementText, toPlacement } from './placement.ts';
 import {
   draftReconfigure,
+  matchesRequest,
   type ReconfiguredStep,
   type ReconfigurePlan,
   type ReconfigureResult,
@@ -34,12 +34,7 @@ function reconfigureSteps(
   const installed = stepResult(reconfiguredStepSchema);
   return {
     steps: [
-      {
-        name: 'check the plan',
-        isReadOnly: true,
-        describe: `Check that loglet ${last.logletId} is still the last one.`,
-        run: assertLast,
-      },
+      checkStep(assertLast, `Check that loglet ${last.logletId} is still the last one.`),
       prepare &&
         installed.from({
           name: 'prepare',
@@ -90,35 +85,6 @@ function toStepResult(outcome: ReconfiguredStep['outcome'], chain: Chain): Recon
   const { logletId, start } = last;
   const { version, segments } = chain;
   return { outcome, version, segments: segments.length, logletId, start, ...toPlacement(last) };
-}
-
-/** Whether a loglet has the requested kind, servers and durability policy. */
-export function matchesRequest(
-  actual: Placement,
-  {
-    kind,
-    stripes,
-    separateNodesets = false,
-    servers,
-    exclude = [],
-    durability,
-    nodesetSize,
-  }: ReconfigurePlan['wish'],
-): boolean {
-  const { nodeset, logletKind = 'native' } = actual;
-  const groups = replicaGroups(nodeset);
-  const members = nodeset.map((member) => member.serverId);
-  return (
-    (kind === undefined || kind === logletKind) &&
-    (stripes === undefined || stripes === actual.stripes) &&
-    (kind !== 'striped' || groups.length === (separateNodesets ? actual.stripes : 1)) &&
-    (servers === undefined || [...servers].sort().join() === [...members].sort().join()) &&
-    !exclude.some((id) => members.includes(id)) &&
-    (durability === undefined || sameDurability(durability, actual.durability)) &&
-    (nodesetSize === undefined ||
-      servers !== undefined ||
-      groups.every(({ length }) => length === nodesetSize))
-  );
 }
 
 export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {

@@ -11,9 +11,10 @@ import { intolerableNodeset } from '../../core/placement/policy.ts';
 import type { PlanApp } from '../../plans/flow.ts';
 import { planForLogs, requireLogNames } from '../../plans/severalLogs/flow.ts';
 import { endLog } from '../seal/index.ts';
-import { matchesRequest, planReconfigure, reconfigureKind } from './apply.ts';
+import { planReconfigure, reconfigureKind } from './apply.ts';
 import { observeReconfigure, type RequestedChange } from './observe.ts';
 import { toPlacement } from './placement.ts';
+import { matchesRequest } from './plan.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers. */
 export const reconfigureCommand: Command<PlanApp, 'reconfigure'> = async (app, names, options) => {

@@ -46,9 +46,7 @@ export async function observeReconfigure(
     (id) => !cluster.logServers.has(id),
   );
   if (unknown.length > 0)
-    throw refusal('E_UNKNOWN_SERVER', {
-      message: `${unknown.join(', ')} is not in the configuration.`,
-    });
+    throw refusal('E_UNKNOWN_SERVER', { message: `${unknown.join(', ')} is not in the configuration.` });
   const chain = await currentRegister(cluster, logId);
   const last = lastSegment(chain);
   const backedUp = await readBackedUpEnd(cluster, logId, last.logletId);

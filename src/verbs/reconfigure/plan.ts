@@ -15,11 +15,12 @@ import type { ClusterId, ServerId } from '../../core/ids.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
+import { replicaGroups } from '../../core/stripes.ts';
 import { listOf } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { anyOfText, endingText, names, settleText, titleOf } from '../../plans/text.ts';
 import type { ReconfigureState } from './observe.ts';
-import { placementSchema, placementText, toPlacement } from './placement.ts';
+import { type Placement, placementSchema, placementText, toPlacement } from './placement.ts';
 
 /** `reconfigure LOG`: seals the last loglet and continues the log in a new one. */
 export const reconfigurePlanSchema = z.strictObject({
@@ -164,4 +165,33 @@ export function reconfigureSummary({ decision, successor, last, problems }: Reco
   return last.sealable
     ? `NOT CHANGED. ${problems.join(' ')}`
     : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;
+}
+
+/** Whether a loglet has the requested kind, servers and durability policy. */
+export function matchesRequest(
+  actual: Placement,
+  {
+    kind,
+    stripes,
+    separateNodesets = false,
+    servers,
+    exclude = [],
+    durability,
+    nodesetSize,
+  }: ReconfigurePlan['wish'],
+): boolean {
+  const { nodeset, logletKind = 'native' } = actual;
+  const groups = replicaGroups(nodeset);
+  const members = nodeset.map((member) => member.serverId);
+  return (
+    (kind === undefined || kind === logletKind) &&
+    (stripes === undefined || stripes === actual.stripes) &&
+    (kind !== 'striped' || groups.length === (separateNodesets ? actual.stripes : 1)) &&
+    (servers === undefined || [...servers].sort().join() === [...members].sort().join()) &&
+    !exclude.some((id) => members.includes(id)) &&
+    (durability === undefined || sameDurability(durability, actual.durability)) &&
+    (nodesetSize === undefined ||
+      servers !== undefined ||
+      groups.every(({ length }) => length === nodesetSize))
+  );
 }

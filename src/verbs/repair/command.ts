@@ -37,7 +37,7 @@ export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options)
   return finishPlan(app, connection, { plan, kind: repairKind }, options);
 };
 
-export function assertReachable({ observation, metaStore }: ClusterObservation): void {
+function assertReachable({ observation, metaStore }: ClusterObservation): void {
   if (!observation.registerReadable)
     throw refusal('E_METASTORE_UNAVAILABLE', {
       message: `The MetaStore is unreachable (${metaStore.problem ?? 'no detail'}), so it is uncertain which segments have ended.`,
@@ -49,7 +49,7 @@ export function assertReachable({ observation, metaStore }: ClusterObservation):
   });
 }
 
-export async function repairRestate(
+async function repairRestate(
   app: PlanApp,
   connection: RestateConnection,
   options: Options<'repair'>,

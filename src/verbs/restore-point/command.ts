@@ -2,7 +2,7 @@ import type { Cli, Clusters, Command, Servers } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { isFailure } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { Connection, RestateConnection } from '../../engines/connection.ts';
 import { restateDeps } from '../../engines/connection.ts';
@@ -11,12 +11,15 @@ import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
+import { retry } from '../../system/retry.ts';
 import { findPoint, verifyPointData, verifyRestatePoint } from '../restore/index.ts';
 import { createPoint } from './create.ts';
 import { pointCreatedText, pointShownText, pointsVerifiedText } from './results.ts';
 
+type PointApp = Cli & Clusters & Servers;
+
 /** `restore-point create`: records a consistent moment across all logs. */
-export const restorePointCreateCommand: Command<Cli & Clusters & Servers, 'restore-point create'> = async (
+export const restorePointCreateCommand: Command<PointApp, 'restore-point create'> = async (
   app,
   _,
   options,
@@ -39,7 +42,7 @@ const RETRY_MS = 1_000;
  * `restore-point release`: resumes the logs that an interrupted restore point left paused. With `--when-left-alone`, it
  * acts as a watchdog and waits for the process that started it to exit first.
  */
-export const restorePointReleaseCommand: Command<Cli & Clusters & Servers, 'restore-point release'> = async (
+export const restorePointReleaseCommand: Command<PointApp, 'restore-point release'> = async (
   app,
   _,
   options,
@@ -50,7 +53,10 @@ export const restorePointReleaseCommand: Command<Cli & Clusters & Servers, 'rest
     app.out.line({ watching: true }, 'watching');
     for await (const _ of app.stdin.chunks);
   }
-  const released = connection.engine === 'restate' && (await releaseWithheld(connection, isWatching));
+  const schedule = { attempts: isWatching ? MOST_TRIES : 1, everyMs: RETRY_MS };
+  const released =
+    connection.engine === 'restate' &&
+    (await retry(connection.clock, schedule, () => resumeLogs(connection), isFailure));
   app.out.result({ released }, () =>
     released
       ? 'OK: cleaned up after an interrupted restore point. All logs can get new segments again.'
@@ -58,18 +64,6 @@ export const restorePointReleaseCommand: Command<Cli & Clusters & Servers, 'rest
   );
   return EXIT.done;
 };
-
-async function releaseWithheld(connection: RestateConnection, isWatching: boolean): Promise<boolean> {
-  for (let tries = 1; ; tries += 1) {
-    try {
-      return await resumeLogs(connection);
-    } catch (error) {
-      if (!isWatching || tries === MOST_TRIES || !(isPortError(error) || error instanceof DrError))
-        throw error;
-      await connection.clock.sleep(RETRY_MS);
-    }
-  }
-}
 
 function nameIn(options: Options<'restore-point create'>): string | undefined {
   const name = options.text('name');
@@ -83,7 +77,7 @@ function nameIn(options: Options<'restore-point create'>): string | undefined {
 }
 
 /** `restore-point list`: lists the points of all clusters, because a lost cluster is restored into a different one. */
-export const restorePointListCommand: Command<Cli & Clusters & Servers> = async (app) => {
+export const restorePointListCommand: Command<PointApp> = async (app) => {
   const held = openPoints(await app.connectAny());
   const now = app.clock.now();
   const points = (await held.list()).map(({ key: _, ...ref }) => ({
@@ -107,7 +101,7 @@ export const restorePointListCommand: Command<Cli & Clusters & Servers> = async 
 };
 
 /** `restore-point show POINT`: prints a restore point after checking its digest. */
-export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async (app, [wanted = '']) => {
+export const restorePointShowCommand: Command<PointApp> = async (app, [wanted = '']) => {
   const held = openPoints(await app.connectAny());
   const { id, name, at, engine, cluster, pauseMs, logs } = await held.find(wanted);
   const shown = {
@@ -125,7 +119,7 @@ export const restorePointShowCommand: Command<Cli & Clusters & Servers> = async 
 };
 
 /** `restore-point verify [POINT...]`: checks everything that the points need. The default is the newest point. */
-export const restorePointVerifyCommand: Command<Cli & Clusters & Servers> = async (app, names) => {
+export const restorePointVerifyCommand: Command<PointApp> = async (app, names) => {
   const connection = await app.connectAny();
   const points = await (connection.engine === 'restate'
     ? verifyOfRestate(connection, names)

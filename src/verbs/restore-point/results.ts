@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Output } from '../../cli/app.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { durationText, listOf, momentText } from '../../core/text.ts';
 import { pointTitle } from '../../plans/text.ts';
@@ -74,10 +75,7 @@ export function pointCreatedText(point: PointCreated): string {
 }
 
 /** `table` formats the columns to fit the terminal. */
-export function pointShownText(
-  point: PointShown,
-  table: (head: readonly string[], rows: readonly (readonly string[])[]) => string,
-): string {
+export function pointShownText(point: PointShown, table: Output['table']): string {
   const { at, cluster, engine, logs, pauseMs } = point;
   const rows = logs.map(({ logId, from, end }) => [
     logId,

@@ -12,7 +12,7 @@ import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import { encodeLogStep } from '../../plans/logSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
+import { checkStep, type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
 import { endingText, intervals, titleOf } from '../../plans/text.ts';
 import { observeRetire } from './observe.ts';
 import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
@@ -38,16 +38,11 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
   });
   return {
     steps: [
-      {
-        name: 'check the plan',
-        isReadOnly: true,
-        describe: 'Check that nothing has changed since the plan was made.',
-        run: async ({ cluster, plan }) => {
-          await assertHolds(cluster, plan);
-          const stores = plan.stores.map((storeId) => ({ serverId: server, storeId }));
-          if (plan.destroyed) await assertNotAlive(cluster, stores);
-        },
-      },
+      checkStep(async ({ cluster, plan }) => {
+        await assertHolds(cluster, plan);
+        const stores = plan.stores.map((storeId) => ({ serverId: server, storeId }));
+        if (plan.destroyed) await assertNotAlive(cluster, stores);
+      }),
       storeId !== undefined &&
         !alreadyRetired && {
           name: 'retire the store',

@@ -5,7 +5,7 @@ import { DrError } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import type { SavedPlan } from '../../plans/file.ts';
 import { applyPlan, type PlanApp, resumeRun } from '../../plans/flow.ts';
-import { runSummarySchema, stepReportSchema } from '../../plans/runs/journal.ts';
+import { runSummarySchema, type StepReport, stepReportSchema } from '../../plans/runs/journal.ts';
 import { listSteps } from '../../plans/runs/store.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../savedPlans.ts';
 
@@ -46,15 +46,7 @@ export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
     [
       `${summary.command} of ${head.cluster.name}, ${summary.state}, started ${momentText(head.at)}${head.by === undefined ? '' : ` by ${head.by}`}`,
       ...(head.consent === undefined ? [] : [CONSENTED[head.consent]]),
-      app.out.table(
-        ['step', 'outcome', 'took', 'message'],
-        steps.map(({ step, outcome, startedAt, finishedAt = startedAt, message = '' }) => [
-          step,
-          outcome,
-          durationText(finishedAt - startedAt),
-          message,
-        ]),
-      ),
+      app.out.table(['step', 'outcome', 'took', 'message'], steps.map(toStepRow)),
       '',
       reviewed,
     ].join('\n'),
@@ -102,3 +94,13 @@ export const runResultSchema = z.object({
   cluster: z.object({ id: z.string(), name: z.string() }),
   steps: z.array(stepReportSchema),
 });
+
+export function toStepRow({
+  step,
+  outcome,
+  startedAt,
+  finishedAt = startedAt,
+  message = '',
+}: StepReport): string[] {
+  return [step, outcome, durationText(finishedAt - startedAt), message];
+}

@@ -3,15 +3,16 @@ import { acceptedLogs, type Options, usageError } from '../../cli/options.ts';
 import { type Span, union } from '../../core/archive.ts';
 import type { Segment } from '../../core/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
+import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { isFailure } from '../../core/errors.ts';
 import { reportFinding } from '../../core/findings/causes.ts';
 import { isLost } from '../../core/findings/checks/segments.ts';
 import { type ClusterState, deriveState, type LogState } from '../../core/findings/clusterState.ts';
 import { isUsable, runChecks } from '../../core/findings/findings.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
-import { openLog, type RestateConnection, restateDeps } from '../../engines/connection.ts';
+import { openLog, restateDeps } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observeCluster } from '../../engines/native/clusterState.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
@@ -19,10 +20,9 @@ import { releaseLog } from '../../engines/native/finish.ts';
 import { verifyBackups } from '../../engines/native/verifyBackups.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import type { Reporter } from '../../system/ports.ts';
 import { type AckedVerdict, type LostEntry, parseAcked, verifyAcked } from './acked.ts';
 import { type LogCheck, verifyLog } from './log.ts';
-import { type RestateVerifyRequest, verifyRestate } from './restate.ts';
+import { verifyRestate } from './restate.ts';
 import {
   decideVerdict,
   heaviestFirst,
@@ -50,18 +50,18 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options<'verify'>
   const losses = options.texts('acceptLoss');
   if (losses.length > 0 && !release) throw usageError('--accept-loss needs --apply.');
   const connection = await app.connectAny();
+  if (connection.engine === 'restate')
+    options.refuse(['apply'], 'does not apply to Restate, because recoveries do not freeze its logs');
   const result =
     connection.engine === 'restate'
-      ? await verifyRestate(restateRequest(connection, options))
+      ? await verifyRestate({
+          deps: restateDeps(connection),
+          clock: connection.clock,
+          probe: options.flag('probe'),
+        })
       : await verify(connection.cluster, { release, acceptLoss: (logs) => acceptedLogs(losses, logs) });
   app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
-}
-
-function restateRequest(connection: RestateConnection, options: Options<'verify'>): RestateVerifyRequest {
-  if (options.flag('apply'))
-    throw usageError('--apply does not apply to Restate, because recoveries do not freeze its logs.');
-  return { deps: restateDeps(connection), clock: connection.clock, probe: options.flag('probe') };
 }
 
 const VERDICT_EXIT: Readonly<Record<Verification['verdict'], ExitCode>> = {
@@ -82,13 +82,9 @@ async function verifyFile(app: Cli & Files & Clusters, file: string): Promise<Ex
     stage.done(`${verdict.checked - verdict.lost.length} of ${verdict.checked} found`);
     verdicts.push(verdict);
   }
-  return printVerdict(app, verdicts);
-}
-
-function printVerdict(app: Cli & Files & Clusters, verdicts: readonly AckedVerdict[]): ExitCode {
   const lost = verdicts.flatMap((verdict) => verdict.lost);
-  const checked = verdicts.reduce((sum, verdict) => sum + verdict.checked, 0);
-  const trimmed = verdicts.reduce((sum, verdict) => sum + verdict.trimmed, 0);
+  const checked = sumBy(verdicts, (verdict) => verdict.checked);
+  const trimmed = sumBy(verdicts, (verdict) => verdict.trimmed);
   const ok = lost.length === 0;
   app.out.result({ ok, checked, trimmed, lost }, () =>
     ok ? sound(checked, trimmed) : losses(app, checked, lost),
@@ -127,10 +123,12 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
   const state = deriveState(await observeCluster(cluster, 'all'));
   const stage = cluster.reporter.stage('reading every copy');
   const checks = await TaskPool.each(state.logs, LOGS_AT_A_TIME, (log) =>
-    readLog(cluster, log, { state, stage }),
+    verifyLog(cluster, log, state, (detail) => stage.update(`log ${log.logId}, ${detail}`)).catch((error) => {
+      stage.failed(`log ${log.logId} could not be read`);
+      throw error;
+    }),
   );
-  const sum = (count: (check: LogCheck) => number): number =>
-    checks.reduce((total, check) => total + count(check), 0);
+  const sum = (count: (check: LogCheck) => number) => sumBy(checks, count);
   stage.done(`${sum((check) => check.entries)} entries of ${sum((check) => check.copies)} copies`);
   const backups = await checkBackups(cluster, state.logs);
   const read = [...checks.flatMap((check) => check.problems), ...backups.problems];
@@ -171,19 +169,6 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
 
 function findProblems(state: ClusterState): VerifyProblem[] {
   return problemsIn(runChecks(state).map(reportFinding));
-}
-
-async function readLog(
-  cluster: Cluster,
-  log: LogState,
-  { state, stage }: { readonly state: ClusterState; readonly stage: ReturnType<Reporter['stage']> },
-): Promise<LogCheck> {
-  try {
-    return await verifyLog(cluster, log, state, (detail) => stage.update(`log ${log.logId}, ${detail}`));
-  } catch (error) {
-    stage.failed(`log ${log.logId} could not be read`);
-    throw error;
-  }
 }
 
 /** If no entry could be read from any server, we can report neither a loss nor good health. */
@@ -229,7 +214,7 @@ async function checkBackups(
     return { problems, snapshots: backups.logs.reduce((sum, log) => sum + log.snapshots, 0) };
   } catch (error) {
     // An unreachable repository is already reported as a finding.
-    if (!isPortError(error) && !(error instanceof DrError)) throw error;
+    if (!isFailure(error)) throw error;
     return { problems: [], snapshots: 0 };
   }
 }

@@ -7,8 +7,9 @@ import { planSeveral, severalDoneText, severalLogsText } from '../../../src/plan
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
-import { matchesRequest, planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
+import { planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/apply.ts';
 import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
+import { matchesRequest } from '../../../src/verbs/reconfigure/plan.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../support/cluster.ts';

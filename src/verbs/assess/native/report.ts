@@ -197,21 +197,14 @@ export async function assessData(
   if (archive === undefined) return new Map();
   const found = await Promise.all(
     logs.map(async ({ logId, register }) => {
-      const standing = register && (await standingOrNothing(archive, register));
-      return standing === undefined ? [] : [[logId, standing] as const];
+      // Every repository failure is reported as a separate finding.
+      const standing = register && (await assessArchive(archive, register).catch(() => undefined));
+      const isHeld =
+        standing !== undefined && (standing.whole > 0 || standing.upTo > (register?.trimPoint ?? 0n));
+      return isHeld ? [[logId, standing] as const] : [];
     }),
   );
   return new Map(found.flat());
-}
-
-/** Ignores every repository failure, because that is reported as a separate finding. */
-async function standingOrNothing(archive: LogArchive, chain: Chain): Promise<DataStanding | undefined> {
-  try {
-    const standing = await assessArchive(archive, chain);
-    return standing.whole === 0 && standing.upTo <= chain.trimPoint ? undefined : standing;
-  } catch {
-    return undefined;
-  }
 }
 
 async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataStanding> {
@@ -226,18 +219,12 @@ async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataSta
       place?.spans.some((span) => span.from <= from && span.to === end) === true ||
       (end !== undefined && end <= from);
     if (isWhole) whole += 1;
-    else upTo ??= await reached(archive, chain, { logletId, from, to: end ?? MAX_POSITION });
+    else if (upTo === undefined) {
+      const to = end ?? MAX_POSITION;
+      upTo = coverageOf(await archive.objects(chain.logId, logletId), { from, to }).gaps[0]?.from ?? to;
+    }
   }
   return { upTo: upTo ?? trimPoint, whole };
-}
-
-async function reached(
-  archive: LogArchive,
-  { logId }: Chain,
-  { logletId, from, to }: { logletId: Chain['segments'][number]['logletId']; from: Position; to: Position },
-): Promise<Position> {
-  const [gap] = coverageOf(await archive.objects(logId, logletId), { from, to }).gaps;
-  return gap?.from ?? to;
 }
 
 interface KnownTail {

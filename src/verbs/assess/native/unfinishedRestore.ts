@@ -1,5 +1,5 @@
 import { nextCommand } from '../../../core/commandLine.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterState } from '../../../core/findings/clusterState.ts';
 import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
 import type { LogId } from '../../../core/ids.ts';
@@ -66,15 +66,10 @@ function isThere({ logs }: ClusterState, point: string, logId: LogId): boolean {
 
 /** Returns no logs if the repository fails or has lost the point. That is reported as a separate finding. */
 async function logsOf(repository: Repository, id: string): Promise<readonly LogId[]> {
-  try {
-    const points = new RestorePoints(repository);
-    const ref = (await points.list()).find((one) => one.id === id);
-    const item = ref && (await points.read(ref));
-    return item !== undefined && 'point' in item && item.point.engine === 'native'
-      ? item.point.logs.map(({ logId }) => logId)
-      : [];
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return [];
-  }
+  const points = new RestorePoints(repository);
+  const ref = (await ignorePortError(() => points.list()))?.find((one) => one.id === id);
+  const item = ref && (await ignorePortError(() => points.read(ref)));
+  return item !== undefined && 'point' in item && item.point.engine === 'native'
+    ? item.point.logs.map(({ logId }) => logId)
+    : [];
 }

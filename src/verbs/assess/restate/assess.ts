@@ -1,14 +1,16 @@
-import { ignorePortError, isPortError } from '../../../core/errors.ts';
+import { largest } from '../../../core/compare.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import { groupByCause } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { copiesIn, listGivenUp, mostCopies } from '../../../core/restate/endLog.ts';
+import { nodeName } from '../../../core/restate/nodeName.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, type Chains, EPOCH_PREFIX, type Problem, toServerId } from '../../../core/restate/values.ts';
+import { CHAINS, type Chains, EPOCH_PREFIX, type Problem } from '../../../core/restate/values.ts';
 import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
 import {
   observeRestate,
@@ -151,7 +153,7 @@ async function assessOnce(
     ...copyInfo,
     saved,
     storeAccessFailure: store.accessFailure,
-    givenUp: [...listGivenUp(rebuilt.nodes, chains)].map((id) => nameOf(rebuilt, id)),
+    givenUp: [...listGivenUp(rebuilt.nodes, chains)].map((id) => nodeName(rebuilt.nodes, id)),
     otherLoglets: rebuilt.logs.flatMap((log) => {
       const last = log.segments.at(-1)?.segment;
       return last?.kind === 'other' ? { logId: asLogId(String(log.logId)), kind: last.name } : [];
@@ -219,12 +221,8 @@ async function outdatedIn(
       : `it has no ${EPOCH_PREFIX}${without.id}, and nodes stop themselves at the next leader change`;
   };
   if (store.state !== 'serves' || lacks(versionsIn(store.registers)) === undefined) return undefined;
-  try {
-    return lacks(await registers.versions());
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return undefined;
-  }
+  const versions = await ignorePortError(() => registers.versions());
+  return versions && lacks(versions);
 }
 
 function versionsIn(registers: RegisterSet): ReadonlyMap<string, number> {
@@ -292,10 +290,6 @@ function findStaleEpochs(evidence: RestateObservation['evidence']): number[] {
   return stored.filter(isStale).map(({ partitionId }) => partitionId);
 }
 
-function nameOf({ nodes }: RebuiltSet, id: number): string {
-  return nodes.find((node) => node.id === id)?.name ?? toServerId(id);
-}
-
 function assessPartitions(
   { evidence }: RestateObservation,
   rebuilt: RebuiltSet,
@@ -308,29 +302,28 @@ function assessPartitions(
     const copies = partitionCopies.find((one) => one.partitionId === partitionId);
     return {
       id: partitionId,
-      leader: leader === undefined ? null : nameOf(rebuilt, leader.id),
-      replicas: currentReplicaSet.map((id) => nameOf(rebuilt, id)),
+      leader: leader === undefined ? null : nodeName(rebuilt.nodes, leader.id),
+      replicas: currentReplicaSet.map((id) => nodeName(rebuilt.nodes, id)),
       broken: own.flatMap(({ node, broken }) =>
-        broken === undefined ? [] : [`${nameOf(rebuilt, node.id)}: ${broken}`],
+        broken === undefined ? [] : [`${nodeName(rebuilt.nodes, node.id)}: ${broken}`],
       ),
       ...(copies && { working: { replicas: copies.working, wanted: copies.wanted } }),
       ...(answer !== undefined && { answers: answer.state }),
       ...(answer?.detail !== undefined && { detail: answer.detail }),
-      archivedLsn: archived.length === 0 ? null : archived.reduce((a, b) => (a > b ? a : b)).toString(),
+      archivedLsn: archived.length === 0 ? null : archived.reduce(largest).toString(),
     };
   });
 }
 
 /** Lists the replicas whose next record is in a segment of a lost node, or in a segment that has left the chain. */
 function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, chains: Chains | undefined) {
-  const byId = new Map(nodes.map((node) => [node.id, node]));
   const givenUp = listGivenUp(nodes, chains);
   const isLost = (id: number) => givenUp.has(id);
   return (evidence.replicas ?? []).flatMap(({ partitionId, node, replay, appliedLsn }) => {
     const next = chains?.logs.get(partitionId)?.findLast(({ base }) => base <= appliedLsn + 1n);
     const mayBeGone = next === undefined || (next.kind === 'replicated' && next.nodeset.some(isLost));
     if (replay !== 'catching_up' || !mayBeGone) return [];
-    return { partitionId, node: byId.get(node.id)?.name ?? toServerId(node.id) };
+    return { partitionId, node: nodeName(nodes, node.id) };
   });
 }
 

@@ -1,9 +1,10 @@
-import { isPortError } from '../../../core/errors.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import { configuredReplication, copiesIn } from '../../../core/restate/endLog.ts';
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
+import { nodeName } from '../../../core/restate/nodeName.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, PARTITIONS, type Replication, toServerId } from '../../../core/restate/values.ts';
+import { CHAINS, PARTITIONS, type Replication } from '../../../core/restate/values.ts';
 import { lastTrimmedLsn, listRunning, type StalledReplica } from '../../../core/restate/workingCopies.ts';
 import type { RestateContext, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { watchReplicas } from '../../../engines/restate/observe/replicaProgress.ts';
@@ -85,7 +86,6 @@ async function countReplicas(
   const allStalled = await watchReplicas(context, { partitionIds, running });
   const setting = newestCopy(PARTITIONS, evidence.sets)?.set.table?.replication;
   const isMember = (id: number) => nodes.some((node) => node.id === id && node.storageState !== 'disabled');
-  const nameOf = (id: number) => nodes.find((node) => node.id === id)?.name ?? toServerId(id);
   // Restate may have moved a partition while its replicas were watched.
   const partitions = (await context.deps.cluster.partitions()) ?? evidence.partitions ?? [];
   return partitions
@@ -99,7 +99,7 @@ async function countReplicas(
         wanted: setting === undefined ? replicaSet.length : copiesIn(setting),
         working: replicaSet.filter((id) => running.has(id)).length - stalled.length,
         unreachable: replicaSet.filter((id) => !running.has(id) && isMember(id)).length,
-        stalled: stalled.map((one) => ({ ...one, name: nameOf(one.nodeId) })),
+        stalled: stalled.map((one) => ({ ...one, name: nodeName(nodes, one.nodeId) })),
         trimmed: trimmed.get(partitionId) ?? 0n,
       };
     });
@@ -111,10 +111,8 @@ async function checkSnapshots(
 ): Promise<CopyInfo['snapshots']> {
   if (repository === undefined) return { state: 'not examined' };
   const { url } = repository;
-  try {
-    return { state: 'checked', url, defects: await findSnapshotDefects(repository, trimmed) };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { state: 'failed', url, reason: error.message };
-  }
+  const defects = await attempt(() => findSnapshotDefects(repository, trimmed));
+  return isPortError(defects)
+    ? { state: 'failed', url, reason: defects.message }
+    : { state: 'checked', url, defects };
 }

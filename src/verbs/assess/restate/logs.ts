@@ -7,6 +7,7 @@ import {
   membersOf,
   sealSystem,
 } from '../../../core/restate/loglets.ts';
+import { nodeName } from '../../../core/restate/nodeName.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
 import {
   type ClusterNode,
@@ -60,10 +61,10 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     sealable: margin?.majority ?? 'no',
     ...tailOf(last, isSealed),
     segments: loglets.map((one) => assessSegment(one, log, context)),
-    sequencer: last === undefined ? null : nameIn(context, last.segment.sequencer.id),
+    sequencer: last === undefined ? null : nodeName(context.nodes, last.segment.sequencer.id),
     taking: describeAppends(context.appends, isSealed),
     unsealableAfterLossOf: {
-      servers: (margin?.servers ?? []).map((id) => nameIn(context, Number(id.slice(1)))),
+      servers: (margin?.servers ?? []).map((id) => nodeName(context.nodes, toNodeId(id))),
       // Nodes without a location all belong to one unnamed zone.
       zones: (margin?.zones ?? []).filter((zone) => zone !== '/'),
     },
@@ -76,7 +77,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
       verdict: decideVerdict(problems),
       problems: problems.map(({ message }) => message),
       wouldSettle: problems.flatMap(({ wouldSettle = [] }) =>
-        wouldSettle.map((set) => set.map((id) => nameIn(context, Number(id.slice(1))))),
+        wouldSettle.map((set) => set.map((id) => nodeName(context.nodes, toNodeId(id)))),
       ),
     },
   };
@@ -120,8 +121,8 @@ function assessSegment(
     end: end ?? null,
     state: end !== undefined || observed?.state === 'sealed' ? 'sealed' : 'active',
     durability: formatReplication(replication),
-    nodeset: nodeset.map((id) => nameIn(context, id)),
-    responders: nodeset.filter((id) => context.alive.has(id)).map((id) => nameIn(context, id)),
+    nodeset: nodeset.map((id) => nodeName(context.nodes, id)),
+    responders: nodeset.filter((id) => context.alive.has(id)).map((id) => nodeName(context.nodes, id)),
     sealable: margin.sealable,
     lossesUntilUnsealable: margin.losses ?? null,
     underReplicated: members.some(({ serverId }) => !isUp(context, toNodeId(serverId))),
@@ -142,8 +143,4 @@ function computeMargin(
 
 function isUp({ alive, running }: LogContext, id: number): boolean {
   return alive.has(id) || running.has(id);
-}
-
-function nameIn({ nodes }: LogContext, id: number): string {
-  return nodes.find((node) => node.id === id)?.name ?? toServerId(id);
 }

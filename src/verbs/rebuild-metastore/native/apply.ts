@@ -19,7 +19,7 @@ import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
+import { checkStep, type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
 import { anyOfText } from '../../../plans/text.ts';
 import { limitRequests } from '../../../repository/limited.ts';
 import { answerTogether } from '../../../system/answerTogether.ts';
@@ -111,12 +111,7 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
   let results: readonly LogResult[] = [];
   return {
     steps: [
-      {
-        name: 'check the plan',
-        isReadOnly: true,
-        describe: 'Check that nothing has changed since the plan was made.',
-        run: assertPlanHolds,
-      },
+      checkStep(assertPlanHolds),
       ...forks.map(({ log, file }) => otherSideStep(log, file)),
       {
         name: 'claim generation',

@@ -10,7 +10,7 @@ import { awaitHeard, findTail } from '../../../engines/restate/observe/tails.ts'
 import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { retry } from '../../../system/retry.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
 import { chainsVersion } from './plan.ts';
 import { liveNodes, type RegistersApplyInput } from './replan.ts';
 import type { RegistersPlan, RestateLogResult } from './schema.ts';
@@ -61,11 +61,11 @@ export async function replaceEpochsOfNodes(
     const key = `${EPOCH_PREFIX}${partitionId}`;
     return currentVersion >= (decodedEpoch(key, epochs.get(key))?.currentVersion ?? 0);
   };
-  const deadline = clock.now() + REREAD_MS;
-  while ((await cluster.partitions())?.every(isKnown) !== true && clock.now() < deadline) {
-    await rereadEpochs(cluster);
-    await clock.sleep(TRY_AGAIN_MS);
-  }
+  await pollUntil(clock, { forMs: REREAD_MS, everyMs: TRY_AGAIN_MS }, async () => {
+    const areKnown = (await cluster.partitions())?.every(isKnown);
+    if (!areKnown) await rereadEpochs(cluster);
+    return areKnown;
+  });
 }
 
 function isEmpty({ registers }: RegistersPlan): boolean {

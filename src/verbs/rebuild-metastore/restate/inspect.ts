@@ -1,14 +1,16 @@
 import { largest } from '../../../core/compare.ts';
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import type { Chains } from '../../../core/restate/values.ts';
-import { decodeSet, observeLoglets } from '../../../engines/restate/observe/observeLogs.ts';
+import { observeLoglets } from '../../../engines/restate/observe/observeLogs.ts';
 import { holdLogs, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
-import { nodeStep } from '../../../plans/nodeSteps.ts';
+import { startNodeStep, stopNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Step, StepResult } from '../../../plans/steps.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import { awaitJoined } from './fill.ts';
 import {
   liveNodes,
+  loadSaved,
   type RegistersApplyInput,
   replanAndSave,
   type SavedInput,
@@ -42,18 +44,9 @@ export function inspectionSteps(
     ...prepareStoreSteps(plan),
     ...fillSteps(holding, { describe: 'Write those registers.', isInspection: true }),
     ...stopped.map(({ name }) =>
-      nodeStep(
-        name,
-        `stop ${name}`,
-        `Stop ${name}, so that none of its partitions leads.`,
-        (processControl, node) => processControl.stop(node, 'in order'),
-      ),
+      stopNodeStep(name, `Stop ${name}, so that none of its partitions leads.`, 'in order'),
     ),
-    ...stopped.map(({ name }) =>
-      nodeStep(name, `start ${name} again`, `Start ${name}.`, (processControl, node) =>
-        processControl.start(node),
-      ),
-    ),
+    ...stopped.map(({ name }) => startNodeStep(name, `Start ${name}.`, `start ${name} again`)),
     {
       name: 'hold the logs',
       describe: 'Hold the affected logs with a temporary seal, so that their partitions can start.',
@@ -95,24 +88,22 @@ const STATE_MS = 5 * 60_000;
 const POLL_MS = 250;
 
 async function awaitState(input: SavedInput): Promise<void> {
-  const { deps, clock, keep, keptAs } = input;
+  const { deps, clock } = input;
   const { cluster } = deps;
-  const { epochs, chains } = decodeSet('store', 'the run', await keep.load(keptAs)).set;
+  const { epochs, chains } = await loadSaved(input);
   // A worker whose state is below the trim point reports that state briefly, and then replaces it with a snapshot.
   const trimmed =
     (await cluster.snapshotRepository()) === 'none' ? undefined : await findTrimPoints(input, chains);
   const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaStatus): boolean =>
     broken !== undefined || (replay !== 'starting' && appliedLsn >= (trimmed?.get(partitionId) ?? 0n));
-  const deadline = clock.now() + STATE_MS;
-  for (;;) {
+  await pollUntil(clock, { forMs: STATE_MS, everyMs: POLL_MS }, async () => {
     const shown = ((await cluster.replicas()) ?? []).filter(isFinal);
     const isShown = epochs.every(({ partitionId, replicaSet }) =>
       replicaSet.every((id) => shown.some((one) => one.partitionId === partitionId && one.node.id === id)),
     );
-    if (isShown || clock.now() > deadline) return;
-    await rereadEpochs(cluster);
-    await clock.sleep(POLL_MS);
-  }
+    if (!isShown) await rereadEpochs(cluster);
+    return isShown;
+  });
 }
 
 /** The last trimmed LSN of each log. */

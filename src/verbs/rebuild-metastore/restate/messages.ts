@@ -2,14 +2,13 @@ import { smallest } from '../../../core/compare.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { findOwner, formatInvocationId } from '../../../core/restate/invocationId.ts';
-import { logletNamed } from '../../../core/restate/loglets.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
-import { CHAINS, PARTITIONS, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
+import { PARTITIONS, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { encodeFiller, encodeProbe, encodeProbeRemoval } from '../../../engines/restate/format/commands.ts';
 import { listProbes, readStatuses } from '../../../engines/restate/observe/invocations.ts';
-import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
-import { retry } from '../../../system/retry.ts';
-import type { SavedInput } from './replan.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
+import { RETRYING, storeAndSeal } from './newLoglets.ts';
+import { loadSaved, type SavedInput } from './replan.ts';
 import type { MessageCheck } from './schema.ts';
 
 /**
@@ -33,46 +32,30 @@ export interface Messaging extends Pick<SavedInput, 'deps' | 'clock'> {
 }
 
 export async function openMessaging(input: SavedInput): Promise<Messaging> {
-  const { table } = decodeSet('store', 'the run', await input.keep.load(input.keptAs)).set;
+  const { table } = await loadSaved(input);
   if (table === undefined) throw new Error(`the run has no ${PARTITIONS}`);
   return { ...input, partitions: table.partitions };
 }
 
 const BATCH = 2_000n;
-const RETRYING = { forMs: 60_000, everyMs: 250 };
 
 /** Stores the fillers and probes on every surviving log-server, and seals their loglets. Storing them again is harmless. */
 export async function storeFillers(input: SavedInput): Promise<void> {
-  const { plan, deps, clock, keep, keptAs } = input;
+  const { plan, deps } = input;
   const { partitions } = await openMessaging(input);
-  const { chains } = decodeSet('store', 'the run', await keep.load(keptAs)).set;
+  const { chains } = await loadSaved(input);
   const round = BigInt(plan.stated.plannedAt ?? 0) * 1_000n;
   for (const { logId, fillers } of plan.logs) {
     if (fillers === undefined) continue;
     const sender = partitions.find((partition) => partition.logId === Number(logId));
-    const loglet = chains?.logs
-      .get(Number(logId))
-      ?.find((one) => one.kind === 'replicated' && one.logletId === logletNamed(fillers.logletId));
-    if (sender === undefined || loglet?.kind !== 'replicated')
-      throw new Error(`the run's ${CHAINS} has no ${fillers.logletId}`);
-    const holders = plan.nodes.filter(({ id }) => loglet.nodeset.some((member) => toServerId(member) === id));
-    for (const { address } of holders) {
-      const { records: access } = deps.cluster;
-      let firstOffset = 1n;
-      try {
-        for (const records of listFillersAndProbes(round, sender, partitions, fillers.count)) {
-          const batch = { firstOffset, records, createdAt: Number(round) };
-          await retry(clock, RETRYING, () => access.store(address, loglet, batch), isTransient);
-          firstOffset += BigInt(records.length);
-        }
-      } catch (error) {
-        // A conflict means that an interrupted run has already sealed the loglet. A run seals only after storing
-        // everything.
-        if (isPortError(error, 'conflict')) continue;
-        throw error;
-      }
-      await retry(clock, RETRYING, () => access.seal(address, loglet, firstOffset), isTransient);
-    }
+    if (sender === undefined) throw new Error(`the run's ${PARTITIONS} has no log ${logId}`);
+    await storeAndSeal(input, chains, {
+      logId,
+      logletId: fillers.logletId,
+      batches: () => listFillersAndProbes(round, sender, partitions, fillers.count),
+      store: (address, loglet, batch) =>
+        deps.cluster.records.store(address, loglet, { ...batch, createdAt: Number(round) }),
+    });
   }
 }
 
@@ -85,10 +68,6 @@ export function listFillersAndProbes(
 ): NewRecord[][] {
   const probes = receivers.map((receiver) => encodeProbe(sender.from, probeId(round, sender, receiver)));
   return [...fillerBatches(sender, count), probes];
-}
-
-function isTransient(error: unknown): boolean {
-  return isPortError(error) && error.isTransient;
 }
 
 function fillerBatches(sender: Partition, count: bigint): NewRecord[][] {
@@ -172,20 +151,22 @@ async function awaitProbes(
 ): Promise<Partition[]> {
   const idOf = (receiver: Partition): string => probeId(round, sender, receiver);
   const ids = [...new Set([sender, ...receivers].map(idOf))];
-  let deadline = clock.now() + PROBE_MS + Number(backlog) * MS_PER_FILLER;
-  let isSent = false;
-  for (;;) {
-    const arrived = await retry(clock, RETRYING, () => readStatuses(deps.cluster, ids));
-    if (!isSent && arrived.has(idOf(sender))) [isSent, deadline] = [true, clock.now() + STRAGGLER_MS];
-    if (arrived.size === ids.length || (isSent && clock.now() > deadline))
-      return receivers.filter((receiver) => !arrived.has(idOf(receiver)));
-    if (clock.now() > deadline)
-      throw new PortError('unavailable', {
-        subject: `restate partition ${sender.id}`,
-        message: 'it has not sent its probes yet',
-      });
-    await clock.sleep(POLL_MS);
-  }
+  const read = () => retry(clock, RETRYING, () => readStatuses(deps.cluster, ids));
+  const sending = { forMs: PROBE_MS + Number(backlog) * MS_PER_FILLER, everyMs: POLL_MS };
+  let arrived = await pollUntil(clock, sending, read, (found) => found.has(idOf(sender)));
+  if (!arrived.has(idOf(sender)))
+    throw new PortError('unavailable', {
+      subject: `restate partition ${sender.id}`,
+      message: 'it has not sent its probes yet',
+    });
+  if (arrived.size < ids.length)
+    arrived = await pollUntil(
+      clock,
+      { forMs: STRAGGLER_MS, everyMs: POLL_MS },
+      read,
+      ({ size }) => size === ids.length,
+    );
+  return receivers.filter((receiver) => !arrived.has(idOf(receiver)));
 }
 
 /** Also removes the probes of an earlier recovery that was interrupted. */

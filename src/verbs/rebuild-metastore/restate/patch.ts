@@ -1,4 +1,4 @@
-import { isPortError } from '../../../core/errors.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import { decodeNodes } from '../../../engines/restate/format/decode.ts';
@@ -23,15 +23,9 @@ export async function disableLostNodes(input: SavedInput): Promise<void> {
 export async function checkFeatures(input: SavedInput): Promise<FeatureCheck> {
   const { deps, clock, plan } = input;
   const guessed = plan.guessedFeatures ?? [];
-  let isSharded: boolean | undefined;
-  try {
-    isSharded = await retry(clock, { forMs: 20_000, everyMs: 500 }, () =>
-      detectIdempotentSharding(deps.cluster),
-    );
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return 'unchecked';
-  }
+  const detect = () => detectIdempotentSharding(deps.cluster);
+  const isSharded = await attempt(() => retry(clock, { forMs: 20_000, everyMs: 500 }, detect));
+  if (isPortError(isSharded)) return 'unchecked';
   if (isSharded === undefined) return 'no evidence';
   if (isSharded === guessed.includes(IDEMPOTENT_SHARDING)) return 'confirmed';
   const features = isSharded

@@ -1,12 +1,14 @@
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
 import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/evidence.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/survivors.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
 import type { RestateDeps, RestateExtra } from '../../../engines/restate/observe/observe.ts';
+import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
 import { releasedUnknownCode } from '../../../plans/earlierPlans.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { Journal } from '../../../plans/runs/journal.ts';
@@ -197,4 +199,9 @@ export function withSaved(input: RegistersApplyInput, { value }: StepResult<Save
 /** The nodes that answered when the plan was made. */
 export function liveNodes({ nodes }: Pick<RegistersPlan, 'nodes'>): RegistersPlan['nodes'] {
   return nodes.filter(({ state }) => state !== 'silent');
+}
+
+/** Decodes the registers that the run has saved. */
+export async function loadSaved({ keep, keptAs }: SavedInput): Promise<FoundSet> {
+  return decodeSet('store', 'the run', await keep.load(keptAs)).set;
 }

@@ -7,11 +7,12 @@ import { CHAINS, type Chains, toServerId } from '../../../core/restate/values.ts
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
 import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
 import { TRY_AGAIN_MS } from './fill.ts';
 import type { RegistersApplyInput, SavedInput } from './replan.ts';
 
 /** How long to keep retrying. Other writers, including the cluster controller, also change the chains. */
-const PATIENCE_MS = 60_000;
+const PATIENCE = { forMs: 60_000, everyMs: TRY_AGAIN_MS };
 
 /**
  * Corrects the guessed sequencers. Returns the version of the chains that the nodes must be restarted to load, or
@@ -23,23 +24,24 @@ export async function correctSequencers(input: SavedInput, names: readonly strin
   const loglets = new Set(names.map(logletNamed));
   const observed = await askSequencers(input, [...loglets]);
   const written = chainsIn((await keep.load(keptAs)).get(CHAINS));
-  const deadline = clock.now() + PATIENCE_MS;
-  for (;;) {
-    try {
-      const current = await registers.get(CHAINS);
-      const chains = chainsIn(current);
-      const corrections = sequencersToCorrect(chains, observed, loglets);
-      // The correction may already be stored, by an earlier run that was killed right after writing it.
-      if (current === undefined || corrections.size === 0)
-        return sameSequencers(written, chains, loglets) ? null : chains.version;
-      const version = current.version + 1;
-      const bytes = patchChains(current.bytes, version, withSequencers(chains, corrections));
-      await registers.compareAndSet(CHAINS, current.version, { version, bytes });
-    } catch (error) {
-      if (!isPortError(error, 'unavailable', 'outcomeUnknown') || clock.now() > deadline) throw error;
-    }
-    await clock.sleep(TRY_AGAIN_MS);
-  }
+  const correct = async (): Promise<number | null | undefined> => {
+    const current = await registers.get(CHAINS);
+    const chains = chainsIn(current);
+    const corrections = sequencersToCorrect(chains, observed, loglets);
+    // The correction may already be stored, by an earlier run that was killed right after writing it.
+    if (current === undefined || corrections.size === 0)
+      return sameSequencers(written, chains, loglets) ? null : chains.version;
+    const version = current.version + 1;
+    const bytes = patchChains(current.bytes, version, withSequencers(chains, corrections));
+    await registers.compareAndSet(CHAINS, current.version, { version, bytes });
+    return undefined;
+  };
+  const tryToCorrect = () =>
+    retry(clock, PATIENCE, correct, (error) => isPortError(error, 'unavailable', 'outcomeUnknown'));
+  // After a write, the next round reads the register again to see whether the write won.
+  return (
+    (await pollUntil(clock, { everyMs: TRY_AGAIN_MS }, tryToCorrect, (found) => found !== undefined)) ?? null
+  );
 }
 
 /**
@@ -54,15 +56,14 @@ async function askSequencers(
   const nodes = input.plan.nodes.flatMap(({ id, address, state }) =>
     id === undefined || state === 'silent' ? [] : [{ id, address }],
   );
-  const deadline = clock.now() + PATIENCE_MS;
-  for (;;) {
+  let observed: readonly SequencerStatus[] = [];
+  await pollUntil(clock, PATIENCE, async () => {
     const asked = await findResponders(deps.cluster, nodes, loglets);
-    const observed = (await deps.cluster.sequencers()) ?? [];
+    observed = (await deps.cluster.sequencers()) ?? [];
     const reported = new Set(observed.map(({ logletId, nodeId }) => `${logletId} ${toServerId(nodeId)}`));
-    const isWhole = loglets.every((logletId) => asked.every((id) => reported.has(`${logletId} ${id}`)));
-    if (isWhole || clock.now() > deadline) return observed;
-    await clock.sleep(TRY_AGAIN_MS);
-  }
+    return loglets.every((logletId) => asked.every((id) => reported.has(`${logletId} ${id}`)));
+  });
+  return observed;
 }
 
 function chainsIn(register: RegisterValue | undefined): Chains {

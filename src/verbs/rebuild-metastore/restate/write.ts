@@ -1,7 +1,7 @@
 import { DrError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { locateNode } from '../../../engines/restate/nodes/nodeControl.ts';
-import { nodeStep } from '../../../plans/nodeSteps.ts';
+import { nodeStep, startNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
 import { withCurrentAddresses } from './addresses.ts';
@@ -52,12 +52,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
         ),
       ),
     ...started.map(({ name }) =>
-      nodeStep(
-        name,
-        `start ${name}`,
-        `Start ${name}, which then waits for a metadata store.`,
-        (processControl, node) => processControl.start(node),
-      ),
+      startNodeStep(name, `Start ${name}, which then waits for a metadata store.`),
     ),
     {
       name: 'await a node',

@@ -1,6 +1,7 @@
 import { positionsIn } from '../../../core/archive.ts';
-import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
+import { type Chain, findSegment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
+import { grouped } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
@@ -161,7 +162,7 @@ function copyStep(
 
 async function closeCopies({ cluster, chain }: LogInput, segment: SegmentRepair): Promise<void> {
   const { close } = segment;
-  const inChain = segmentIn(chain, segment);
+  const inChain = findSegment(chain, segment.logletId);
   if (close === undefined || inChain === undefined) return;
   const { replies } = await storesOf(inChain, cluster.logServers).close(chain.generation, close.record);
   const refused = replies.filter((reply) => reply.kind !== 'yes' && close.servers.includes(reply.serverId));
@@ -193,17 +194,13 @@ async function stillDue(
   const chain = await metaStore.get(planned.logId);
   if (chain !== undefined) {
     const log = untrimmed(planned, chain);
-    if (log.segments.every((segment) => segmentIn(chain, segment)?.end === segment.end))
+    if (log.segments.every((segment) => findSegment(chain, segment.logletId)?.end === segment.end))
       return { chain, log };
   }
   throw new PortError('conflict', {
     subject: 'the register',
     message: 'it no longer holds the segments that the plan was based on. Nothing was changed in this log',
   });
-}
-
-function segmentIn(chain: Chain, { logletId }: SegmentRepair): Segment | undefined {
-  return findSegment(chain, logletId);
 }
 
 /** Restores a damaged descriptor. The store compares digests, and refuses any descriptor but the original. */
@@ -256,11 +253,7 @@ function repairedText(result: Repaired): string {
 
 /** Prints one line per server and reason, because a server may lack hundreds of segments. */
 function leftText(left: RepairPlan['left']): string[] {
-  const groups = new Map<string, RepairPlan['left'][number][]>();
-  for (const one of left) {
-    const name = `${one.server}\n${one.because}`;
-    groups.set(name, [...(groups.get(name) ?? []), one]);
-  }
+  const groups = grouped(left, ({ server, because }) => `${server}\n${because}`);
   return [...groups.values()].map((group) => {
     const [first] = group;
     const logs = group.map(({ logId }) => logId);

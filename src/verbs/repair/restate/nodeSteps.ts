@@ -9,6 +9,7 @@ import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
 import { patchRegister } from '../../../engines/restate/registers/patch.ts';
 import type { RestateApplying } from '../../../plans/flow.ts';
 import type { Step } from '../../../plans/steps.ts';
+import { names } from '../../../plans/text.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { objectToLoss } from './nodeChanges.ts';
 import { observeCopies } from './observe.ts';
@@ -29,7 +30,7 @@ export function keepTrying<T>({ clock }: RepairInput, act: () => Promise<T>): Pr
 export function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
   return {
     name: 'take out',
-    describe: `Permanently remove ${listNames(nodes)} from all logs. Other nodes have a copy of every record.`,
+    describe: `Permanently remove ${names(nodes.map(({ name }) => name))} from all logs. Other nodes have a copy of every record.`,
     run: async (input) => {
       await assertStillLost(input, nodes);
       await changeNodes(input, nodes, { storageState: 'disabled' });
@@ -40,7 +41,7 @@ export function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
 export function drainStep(nodes: readonly NamedNode[]): Step<RepairInput> {
   return {
     name: 'drain',
-    describe: `Stop placing logs and partitions on ${listNames(nodes)}.`,
+    describe: `Stop placing logs and partitions on ${names(nodes.map(({ name }) => name))}.`,
     run: (input) => changeNodes(input, nodes, { storageState: 'read-only', workerState: 'draining' }),
   };
 }
@@ -144,11 +145,7 @@ async function assertStillLost(input: RepairInput, named: readonly NamedNode[]):
   const state = await observeCopies(input);
   const lost = state.nodes.filter((node) => named.some(({ id }) => toNodeId(id) === node.id));
   const objections = objectToLoss(state, lost);
-  if (objections.length === 0) return;
-  throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `${objections.join(' ')} This step changed nothing.`,
-    hint: 'Plan again.',
-  });
+  if (objections.length > 0) throw outOfDate(objections.join(' '));
 }
 
 function changeNodes(input: RepairInput, nodes: readonly NamedNode[], change: NodeChange): Promise<void> {
@@ -161,6 +158,9 @@ function findLocation({ deps }: RepairInput, { name, address }: NodeProcess): No
   return { ...deps.processControl.locations.find((place) => place.name === name), name, address };
 }
 
-function listNames(nodes: readonly NamedNode[]): string {
-  return nodes.map(({ name }) => name).join(', ');
+export function outOfDate(reason: string): DrError {
+  return new DrError('E_PLAN_OUT_OF_DATE', {
+    message: `${reason} This step changed nothing.`,
+    hint: 'Plan again.',
+  });
 }

@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { isFailure } from '../../../core/errors.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
 import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { NODES, toNodeId, toServerId } from '../../../core/restate/values.ts';
@@ -7,7 +7,7 @@ import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format
 import { patchNodes } from '../../../engines/restate/format/encode.ts';
 import { patchRegister } from '../../../engines/restate/registers/patch.ts';
 import type { Step } from '../../../plans/steps.ts';
-import type { RepairInput } from './nodeSteps.ts';
+import { outOfDate, type RepairInput } from './nodeSteps.ts';
 import type { CopiesState } from './observe.ts';
 
 /** Reads the directories of the named nodes that are marked `data-loss`. The result is keyed by node name. */
@@ -34,7 +34,7 @@ async function readDirectory(processControl: NodeControl, name: string): Promise
   try {
     return await processControl.marker(dataDir, name);
   } catch (error) {
-    if (error instanceof DrError || isPortError(error)) return error.message.replace(/\.?$/, '.');
+    if (isFailure(error)) return error.message.replace(/\.?$/, '.');
     throw error;
   }
 }
@@ -59,11 +59,4 @@ export function readmitStep({ id, name }: { readonly id: string; readonly name: 
       });
     },
   };
-}
-
-function outOfDate(reason: string): DrError {
-  return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `${reason} This step changed nothing.`,
-    hint: 'Plan again.',
-  });
 }

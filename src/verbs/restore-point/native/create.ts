@@ -20,6 +20,7 @@ import { type SegmentRef, segmentKey } from '../../../repository/native/data/for
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
+import { backOffMs } from '../../../system/retry.ts';
 
 interface PointDeps {
   readonly cluster: Cluster;
@@ -133,7 +134,9 @@ async function untilShown(cluster: Cluster): Promise<Moment> {
       });
     }
     stage.update(`retrying: ${cut.because}`);
-    await cluster.clock.sleep(FIRST_PAUSE_MS * 2 ** (tries - 1) + cluster.random.below(FIRST_PAUSE_MS));
+    await cluster.clock.sleep(
+      backOffMs({ firstMs: FIRST_PAUSE_MS }, tries - 1) + cluster.random.below(FIRST_PAUSE_MS),
+    );
   }
 }
 

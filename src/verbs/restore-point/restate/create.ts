@@ -1,6 +1,6 @@
 import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
+import type { PartitionTable } from '../../../core/restate/values.ts';
 import { type BarrierDeps, pauseLogs } from '../../../engines/restate/backup/barrier.ts';
 import type { BaseDeps } from '../../../engines/restate/backup/base.ts';
 import { readNewest } from '../../../engines/restate/backup/partitionSnapshots.ts';
@@ -14,6 +14,7 @@ import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { RestorePoints } from '../../../repository/restorePoints.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import type { PointCreated } from '../results.ts';
 import { beginPointBase, orVolumesOnly } from './base.ts';
 import { checkSettings, findMissingRecords, missingRecordsError } from './restorable.ts';
@@ -59,7 +60,7 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
     const completeBase =
       copying &&
       (await orVolumesOnly(() => beginPointBase({ ...copying, clock }, owner.fingerprint, partitions)));
-    const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, taken.set);
+    const { partitionSnapshots, warnings } = await snapshotsBefore(deps, request, set.table);
     await ignorePortError(() => clock.read());
     const { at, ends, pauseMs, registers, tries } = await pauseLogs({
       ...deps,
@@ -127,7 +128,7 @@ async function assertAdminReachable({ cluster }: BarrierDeps): Promise<void> {
 async function snapshotsBefore(
   deps: BarrierDeps,
   { partitionSnapshots: repository }: CreateRequest,
-  registers: RegisterSet,
+  table: PartitionTable | undefined,
 ): Promise<{ partitionSnapshots?: RestatePoint['partitionSnapshots']; warnings: string[] }> {
   const retained = repository === undefined ? await keepsSnapshots(deps) : 'configured';
   if (repository === undefined && retained === 'configured')
@@ -139,7 +140,6 @@ async function snapshotsBefore(
   if (repository === undefined) return { warnings: retained === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
   // Take the partitions from the metadata store. Busy nodes report none, and a point that omits them cannot be
   // restored.
-  const { table } = decodeSet('store', 'the store', registers).set;
   const partitionSnapshots = await Promise.all(
     (table?.partitions ?? []).map(async ({ id: partitionId }) => {
       const newest = await readNewest(repository, partitionId);
@@ -152,13 +152,7 @@ async function snapshotsBefore(
 const UNKNOWN_SNAPSHOTS =
   'No node reports whether Restate keeps partition snapshots (`worker.snapshots.destination`). If it does, add `partitionSnapshots` to the configuration and create another restore point, because partitions restored to this one would start from later snapshots.';
 
-const TRIES = 5;
-const ASK_AGAIN_MS = 500;
-
-async function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configured' | 'none' | 'unknown'> {
-  for (let tries = 1; ; tries += 1) {
-    const retained = await cluster.snapshotRepository();
-    if (retained !== 'unknown' || tries === TRIES) return retained;
-    await clock.sleep(ASK_AGAIN_MS);
-  }
+function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configured' | 'none' | 'unknown'> {
+  const ask = () => cluster.snapshotRepository();
+  return pollUntil(clock, { attempts: 5, everyMs: 500 }, ask, (retained) => retained !== 'unknown');
 }

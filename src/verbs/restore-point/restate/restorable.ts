@@ -1,6 +1,7 @@
 import { DrError } from '../../../core/errors.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
+import { nodeName } from '../../../core/restate/nodeName.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { toServerId } from '../../../core/restate/values.ts';
 import {
@@ -21,8 +22,7 @@ const SNAPSHOTS_NEEDED =
 
 /** Refuses a cluster whose settings discard the records that a point needs. Returns warnings about the other settings. */
 export function checkSettings(settings: readonly NodeSettings[], set: FoundSet): string[] {
-  const nameOf = ({ nodeId }: NodeSettings): string =>
-    set.nodes?.nodes.find(({ id }) => id === nodeId)?.name ?? toServerId(nodeId);
+  const nameOf = ({ nodeId }: NodeSettings) => nodeName(set.nodes?.nodes ?? [], nodeId);
   const inMemory = settings.filter(({ isLogInMemory }) => isLogInMemory).map(nameOf);
   if (inMemory.length > 0)
     throw new DrError('E_NOT_RESTORABLE', {

@@ -3,7 +3,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { largest } from '../../../core/compare.ts';
 import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError, refusal } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import type { Position, ServerId } from '../../../core/ids.ts';
 import { findRolledBackTail } from '../../../core/rollback.ts';
@@ -70,12 +70,8 @@ export function applySeal(input: Applying<SealPlan>): Promise<SealStep> {
 }
 
 async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
-  try {
-    await cluster.metaStore.proveWritable(plan.logId);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    throw metaStoreFailed(error, 'Nothing was sealed.');
-  }
+  const failure = await attempt(() => cluster.metaStore.proveWritable(plan.logId));
+  if (isPortError(failure)) throw metaStoreFailed(failure, 'Nothing was sealed.');
 }
 
 /** Observes the loglet again, and throws if its place in the chain or the generation has changed since planning. */

@@ -1,7 +1,7 @@
 import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { toSegment } from '../../../core/descriptor.ts';
 import { canContinue } from '../../../core/ensemble.ts';
-import { DrError, isPortError, refusal } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { FIRST_GENERATION, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
@@ -47,13 +47,8 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
 }
 
 async function provenWritable(cluster: Cluster, logId: LogId): Promise<SealState['metaStore']> {
-  try {
-    await cluster.metaStore.proveWritable(logId);
-    return { writable: true };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { writable: false, detail: error.message };
-  }
+  const failure = await attempt(() => cluster.metaStore.proveWritable(logId));
+  return isPortError(failure) ? { writable: false, detail: failure.message } : { writable: true };
 }
 
 async function chainFor(

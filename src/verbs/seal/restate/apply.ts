@@ -1,5 +1,5 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
-import { DrError, isPortError, refusal } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import { toNodeId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
@@ -64,15 +64,12 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
 }
 
 async function prove({ deps }: RestateApplying<EndLogPlan>): Promise<void> {
-  try {
-    await assertTakesChains(deps.cluster);
-  } catch (error) {
-    if (!isPortError(error)) throw error;
+  const error = await attempt(() => assertTakesChains(deps.cluster));
+  if (isPortError(error))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: `The metadata store does not accept writes (${error.message}). Nothing was sealed, because the log would stop accepting records.`,
       cause: error,
     });
-  }
 }
 
 export const endLogKind: PlanKind<EndLogPlan> = {

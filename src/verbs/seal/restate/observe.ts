@@ -41,9 +41,7 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
   const answering = new Set(there.keys());
   const last = segments.findLast((segment) => segment.kind === 'replicated');
   if (last?.kind !== 'replicated')
-    throw refusal('E_UNKNOWN_LOG', {
-      message: `The chains have no loglet of log ${logId}.`,
-    });
+    throw refusal('E_UNKNOWN_LOG', { message: `The chains have no loglet of log ${logId}.` });
   const partitions = await cluster.partitions();
   const partition = partitions?.find((one) => one.partitionId === logId);
   const asked = [...there].flatMap(([id, address]) =>

@@ -29,6 +29,7 @@ import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePoint } from '../../../../repository/restorePoint.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
+import { retry } from '../../../../system/retry.ts';
 import { draftRestorePoint, type RestorePointPlan } from './plan.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {
@@ -40,21 +41,10 @@ interface PointApply extends Applying<RestorePointPlan> {
 const AT_A_TIME = 4;
 
 /** A server that is busy with the other logs may appear unreachable. A retry skips the entries already written. */
-const TRIES = 5;
-const PAUSE_MS = 1_000;
+const RETRYING = { attempts: 5, everyMs: (sleeps: number) => 1_000 * (sleeps + 1) };
 
-async function untilItPasses<T>({ clock }: Cluster, work: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries += 1) {
-    try {
-      return await work();
-    } catch (error) {
-      const mayPass =
-        (error instanceof DrError && error.code === 'E_UNREACHABLE') ||
-        (isPortError(error) && error.isTransient);
-      if (!mayPass || tries === TRIES) throw error;
-      await clock.sleep(PAUSE_MS * tries);
-    }
-  }
+function mayPass(error: unknown): boolean {
+  return error instanceof DrError ? error.code === 'E_UNREACHABLE' : isPortError(error) && error.isTransient;
 }
 
 /** Restores several logs at once, each in a step of its own. */
@@ -70,9 +60,8 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
       run: async ({ cluster, archive, point, progress }) => {
         const log = point.logs.find((one) => one.logId === logId);
         if (log === undefined) return undefined;
-        return await untilItPasses(cluster, () =>
-          refillLog({ cluster, archive, pointId: point.id, log, progress }),
-        );
+        const refill = { cluster, archive, pointId: point.id, log, progress };
+        return await retry(cluster.clock, RETRYING, () => refillLog(refill), mayPass);
       },
     }),
   );

@@ -27,7 +27,7 @@ import { describeUnconfirmed, findTail } from '../../../../engines/restate/obser
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
 import { restatePoint } from '../../../../engines/restorePoints.ts';
 import { type PlanKind, type RestateApplying, refuseByDecision } from '../../../../plans/flow.ts';
-import { nodeStep } from '../../../../plans/nodeSteps.ts';
+import { nodeStep, startNodeStep, stopNodeStep } from '../../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
 import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
@@ -84,11 +84,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         describe: 'Continue only if no node has started serving calls since the plan was made.',
         run: assertNoOtherCluster,
       },
-      ...nodes.map(({ name }) =>
-        nodeStep(name, `stop ${name}`, `Stop ${name}, if it is running.`, (processControl, node) =>
-          processControl.stop(node, 'at once'),
-        ),
-      ),
+      ...nodes.map(({ name }) => stopNodeStep(name, `Stop ${name}, if it is running.`, 'at once')),
       ...nodes.filter(hasCopy).map(({ name }) =>
         nodeStep(
           name,
@@ -102,14 +98,7 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       ),
       ...nodes
         .filter(isPart)
-        .map(({ name }) =>
-          nodeStep(
-            name,
-            `start ${name}`,
-            `Start ${name}, which then waits for a metadata store.`,
-            (processControl, node) => processControl.start(node),
-          ),
-        ),
+        .map(({ name }) => startNodeStep(name, `Start ${name}, which then waits for a metadata store.`)),
       held.from({
         name: 'check the copies',
         describe: 'Continue only if the copies together hold every record up to the restore point.',

@@ -1,5 +1,5 @@
 import { usageError } from '../../../../cli/options.ts';
-import { DrError, isPortError, refusal } from '../../../../core/errors.ts';
+import { DrError, ignorePortError, refusal } from '../../../../core/errors.ts';
 import { standstill } from '../../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
@@ -118,12 +118,7 @@ function stateOf(observed: readonly NodeEvidence[], address: string): PlannedNod
 }
 
 async function isEmpty(registers: RestateDeps['cluster']['registers']): Promise<boolean> {
-  try {
-    return (await registers.readAll()).size === 0;
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return false;
-  }
+  return (await ignorePortError(() => registers.readAll()))?.size === 0;
 }
 
 /** Whether the point could be restored from copies of the volumes that are taken now. */

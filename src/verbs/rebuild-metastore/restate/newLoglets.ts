@@ -1,0 +1,49 @@
+import { isPortError } from '../../../core/errors.ts';
+import { logletNamed } from '../../../core/restate/loglets.ts';
+import { CHAINS, type Chains, type Loglet, toServerId } from '../../../core/restate/values.ts';
+import { retry } from '../../../system/retry.ts';
+import type { SavedInput } from './replan.ts';
+
+export const RETRYING = { forMs: 60_000, everyMs: 250 };
+
+/** The records of a loglet that a recovery writes before any chain names it. */
+interface NewLoglet<T> {
+  readonly logId: string;
+  readonly logletId: string;
+  readonly batches: () => Iterable<readonly T[]> | AsyncIterable<readonly T[]>;
+  readonly store: (
+    address: string,
+    loglet: Loglet,
+    batch: { firstOffset: bigint; records: readonly T[] },
+  ) => Promise<unknown>;
+}
+
+/** Stores the records on every surviving log-server of the loglet, and seals it. Doing so again is harmless. */
+export async function storeAndSeal<T>(
+  { plan, deps, clock }: SavedInput,
+  chains: Chains | undefined,
+  { logId, logletId, batches, store }: NewLoglet<T>,
+): Promise<void> {
+  const loglet = chains?.logs
+    .get(Number(logId))
+    ?.find((one) => one.kind === 'replicated' && one.logletId === logletNamed(logletId));
+  if (loglet?.kind !== 'replicated') throw new Error(`the run's ${CHAINS} has no ${logletId}`);
+  const write = (act: () => Promise<unknown>) =>
+    retry(clock, RETRYING, act, (error) => isPortError(error) && error.isTransient);
+  const holders = plan.nodes.filter(({ id }) => loglet.nodeset.some((member) => toServerId(member) === id));
+  for (const { address } of holders) {
+    let firstOffset = 1n;
+    try {
+      for await (const records of batches()) {
+        await write(() => store(address, loglet, { firstOffset, records }));
+        firstOffset += BigInt(records.length);
+      }
+    } catch (error) {
+      // A conflict means that an interrupted run has already sealed the loglet. A run seals only after storing
+      // everything.
+      if (isPortError(error, 'conflict')) continue;
+      throw error;
+    }
+    await write(() => deps.cluster.records.seal(address, loglet, firstOffset));
+  }
+}
