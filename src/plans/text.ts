@@ -185,3 +185,22 @@ export function holdingText(one: Holding): string {
 export function settleText(sets: readonly (readonly string[])[]): string {
   return sets.length === 0 ? '' : ` To resolve this, bring back any of these: ${anyOfText(sets)}.`;
 }
+
+/** Describes a long chain. Each run of segments for which `isHidden` holds becomes one line, but both ends are shown. */
+export function elideSegments<T>(
+  segments: readonly T[],
+  isHidden: (segment: T) => boolean,
+  describe: (segment: T) => string | string[],
+  describeRun: (count: number) => string,
+): string[] {
+  let hidden = 0;
+  return segments.flatMap((segment, index) => {
+    if (index > 0 && index < segments.length - 1 && isHidden(segment)) {
+      hidden += 1;
+      return [];
+    }
+    const run = hidden > 0 ? [describeRun(hidden)] : [];
+    hidden = 0;
+    return run.concat(describe(segment));
+  });
+}

@@ -2,7 +2,7 @@ import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
 import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { folded, listOf } from '../../core/text.ts';
 import { pictureText } from '../../plans/picture/text.ts';
-import { intervals, names } from '../../plans/text.ts';
+import { elideSegments, intervals, names } from '../../plans/text.ts';
 import { logPicture } from './picture.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 
@@ -64,23 +64,12 @@ function tailText({ tail, tailKind, tailIfSealed }: AssessedLog): string {
 
 /** For a long chain, shows only the first and last segments and those in between that are not OK. */
 function segmentsText({ segments, loss }: AssessedLog): string[] {
-  const lines: string[] = [];
-  let hidden = 0;
-  const gap = () => {
-    if (hidden > 0) lines.push(`  …  ${hidden} sealed segments, all complete`);
-    hidden = 0;
-  };
-  segments.forEach((segment, index) => {
-    const isEnd = index === 0 || index === segments.length - 1;
-    if (!isEnd && segments.length > 5 && statusLabel(segment, loss) === 'OK') {
-      hidden += 1;
-      return;
-    }
-    gap();
-    lines.push(segmentText(segment, statusLabel(segment, loss)));
-  });
-  gap();
-  return lines;
+  return elideSegments(
+    segments,
+    (segment) => segments.length > 5 && statusLabel(segment, loss) === 'OK',
+    (segment) => segmentText(segment, statusLabel(segment, loss)),
+    (hidden) => `  …  ${hidden} sealed segments, all complete`,
+  );
 }
 
 function segmentText(segment: Segment, status: Status): string {

@@ -7,11 +7,11 @@ import { parseConfigText } from '../../config/parse.ts';
 import { nextCommand, shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
-import { toServerId } from '../../core/restate/values.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
+import { listNodes } from './restateNodes.ts';
 import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
 import { completeConfig, outputFile } from './write.ts';
 
@@ -37,14 +37,7 @@ export async function initFromRepository(
   const result =
     config.driver === 'native'
       ? { cluster: config.cluster, logServers: config.logServers }
-      : {
-          cluster: { id: stored.id, name: config.cluster.name },
-          logServers: (stored.nodes?.nodes ?? []).map(({ id, address, location }) => ({
-            id: toServerId(id),
-            url: address,
-            location,
-          })),
-        };
+      : { cluster: { id: stored.id, name: config.cluster.name }, logServers: listNodes(stored.nodes) };
   const next = nextCommand('guide', ...(options.text('config') === undefined ? ['--config', file] : []));
   app.out.result({ file, ...result }, () => describeResult(config, found, options.flag('new')), next);
   return EXIT.done;

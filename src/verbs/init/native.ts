@@ -114,7 +114,7 @@ export function readMetaStore(address: string): NonNullable<ReturnType<typeof pa
   );
 }
 
-function listCredentials(app: Files, options: Options<'init'>): DraftCredentials {
+export function listCredentials(app: Files, options: Options<'init'>): DraftCredentials {
   return Object.fromEntries(
     (['tokenFile', 'caFile'] as const).flatMap((name) =>
       options.texts(name).map((given) => [name, pathInConfig(app, options, given)]),

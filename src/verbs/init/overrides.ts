@@ -6,7 +6,7 @@ import type { ConfigEdit } from '../../config/edits.ts';
 import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { listOf } from '../../core/text.ts';
 import { parseByServer } from './flags.ts';
-import { readMetaStore } from './native.ts';
+import { listCredentials, readMetaStore } from './native.ts';
 import { parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';
 import { outputFile, pathInConfig } from './write.ts';
 
@@ -89,9 +89,7 @@ function overrideNative(app: Cli & Files, options: Options<'init'>, { logServers
     ...options
       .texts('metastore')
       .map((text): ConfigEdit => [['metaStore'], draftMetaStore(readMetaStore(text))]),
-    ...(['tokenFile', 'caFile'] as const).flatMap((name) =>
-      options.texts(name).map((given): ConfigEdit => [[name], pathInConfig(app, options, given)]),
-    ),
+    ...Object.entries(listCredentials(app, options)).map(([name, path]): ConfigEdit => [[name], path]),
   ];
 }
 

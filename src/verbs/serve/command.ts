@@ -1,45 +1,37 @@
+import type { z } from 'zod';
 import type { Cli, Command, RunningServer, Servers, ServingLaunch } from '../../cli/app.ts';
+import type { ValueName } from '../../cli/declarations.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { clusterIdSchema, locationSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 
 export const serveLogServerCommand: Command<Cli & Servers, 'serve logserver'> = async (app, _, options) => {
-  const peersFile = options.text('peers');
   // A store that was formatted with an invalid value could never be opened.
-  options.parsed(
-    'serverId',
-    'letters, digits, dots, dashes and underscores',
-    (text) => serverIdSchema.safeParse(text).data,
-  );
-  options.parsed('clusterId', 'a UUID', (text) => clusterIdSchema.safeParse(text).data);
-  options.parsed(
-    'location',
-    'region/zone/rack, without spaces',
-    (text) => locationSchema.safeParse(text).data,
-  );
+  const check = (name: ValueName<'serve logserver'>, takes: string, schema: z.ZodType) =>
+    options.parsed(name, takes, (text) => schema.safeParse(text).data);
+  check('serverId', 'letters, digits, dots, dashes and underscores', serverIdSchema);
+  check('clusterId', 'a UUID', clusterIdSchema);
+  check('location', 'region/zone/rack, without spaces', locationSchema);
   const server = await app.serveLogServer({
     dataDir: options.required('dataDir'),
     serverId: options.required('serverId'),
     clusterId: options.required('clusterId'),
     location: options.text('location') ?? 'local/z1/r1',
     format: options.flag('format'),
-    ...(peersFile === undefined ? {} : { peersFile }),
+    ...omitUndefined({ peersFile: options.text('peers') }),
     ...toServing(options),
   });
-  await untilStopped(app, 'LogServer', server);
-  return EXIT.done;
+  return await untilStopped(app, 'LogServer', server);
 };
 
 export const serveMetaStoreCommand: Command<Cli & Servers, 'serve metastore'> = async (app, _, options) => {
-  const clusterId = options.text('clusterId');
   const server = await app.serveMetaStore({
     dir: options.required('dir'),
-    ...(clusterId === undefined ? {} : { clusterId }),
+    ...omitUndefined({ clusterId: options.text('clusterId') }),
     ...toServing(options),
   });
-  await untilStopped(app, 'MetaStore', server);
-  return EXIT.done;
+  return await untilStopped(app, 'MetaStore', server);
 };
 
 function toServing(options: Options<'serve logserver' | 'serve metastore'>): ServingLaunch {
@@ -67,7 +59,7 @@ function readTls(options: Options<'serve logserver' | 'serve metastore'>): Pick<
 }
 
 /** Prints the server's address, waits for the first interrupt, and shuts the server down cleanly. */
-async function untilStopped(app: Cli & Servers, kind: string, server: RunningServer): Promise<void> {
+async function untilStopped(app: Cli & Servers, kind: string, server: RunningServer): Promise<ExitCode> {
   const info = Object.entries(server.info).map(([name, value]) => `${name} ${value}`);
   app.out.line(
     { kind, url: server.url, ...server.info },
@@ -78,4 +70,5 @@ async function untilStopped(app: Cli & Servers, kind: string, server: RunningSer
     app.signal.addEventListener('abort', () => resolve(), { once: true });
   });
   await server.stop();
+  return EXIT.done;
 }

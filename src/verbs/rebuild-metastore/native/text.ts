@@ -8,14 +8,14 @@ import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
-import type { Advice } from '../../../core/text.ts';
-import { listOf } from '../../../core/text.ts';
+import { type Advice, listOf, plural } from '../../../core/text.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
 import {
   actionsText,
   anyOfText,
   byLogs,
+  elideSegments,
   holdingText,
   interval,
   intervals,
@@ -151,25 +151,13 @@ function decisionText(log: LogPlan): string {
  * replicated.
  */
 function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[] {
-  const lines: string[] = [];
-  let hidden = 0;
-  const gap = () => {
-    if (hidden > 0)
-      lines.push(`  … ${hidden} sealed ${hidden === 1 ? 'segment' : 'segments'}, complete and proven`);
-    hidden = 0;
-  };
-  segments.forEach((segment, index) => {
-    const isEnd = index === 0 || index === segments.length - 1;
-    const isPlain = segment.state === 'sealed' && segment.missing.length === 0 && !segment.underReplicated;
-    if (!isEnd && isPlain && segments.length > 4) {
-      hidden += 1;
-      return;
-    }
-    gap();
-    lines.push(...segmentText(segment, isVerbose));
-  });
-  gap();
-  return lines;
+  return elideSegments(
+    segments,
+    ({ state, missing, underReplicated }) =>
+      segments.length > 4 && state === 'sealed' && missing.length === 0 && !underReplicated,
+    (segment) => segmentText(segment, isVerbose),
+    (hidden) => `  … ${plural(hidden, 'sealed segment')}, complete and proven`,
+  );
 }
 
 function segmentText(segment: Segment, isVerbose: boolean): string[] {

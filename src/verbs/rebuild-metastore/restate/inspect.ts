@@ -1,5 +1,5 @@
-import { largest } from '../../../core/compare.ts';
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
+import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
 import type { Chains } from '../../../core/restate/values.ts';
 import { observeLoglets } from '../../../engines/restate/observe/observeLogs.ts';
 import { holdLogs, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
@@ -93,7 +93,9 @@ async function awaitState(input: SavedInput): Promise<void> {
   const { epochs, chains } = await loadSaved(input);
   // A worker whose state is below the trim point reports that state briefly, and then replaces it with a snapshot.
   const trimmed =
-    (await cluster.snapshotRepository()) === 'none' ? undefined : await findTrimPoints(input, chains);
+    (await cluster.snapshotRepository()) === 'none'
+      ? undefined
+      : chains && (await findTrimPoints(input, chains));
   const isFinal = ({ partitionId, replay, appliedLsn, broken }: ReplicaStatus): boolean =>
     broken !== undefined || (replay !== 'starting' && appliedLsn >= (trimmed?.get(partitionId) ?? 0n));
   await pollUntil(clock, { forMs: STATE_MS, everyMs: POLL_MS }, async () => {
@@ -106,28 +108,11 @@ async function awaitState(input: SavedInput): Promise<void> {
   });
 }
 
-/** The last trimmed LSN of each log. */
-async function findTrimPoints(
-  { deps, plan }: SavedInput,
-  chains: Chains | undefined,
-): Promise<Map<number, bigint>> {
-  const logs = [...(chains?.logs ?? [])].map(([logId, segments]) => ({
-    logId,
-    start: segments[0]?.base ?? 1n,
-    loglets: segments.filter((segment) => segment.kind === 'replicated'),
-  }));
-  const known = logs.flatMap(({ loglets }) => loglets.map(({ logletId }) => logletId));
+async function findTrimPoints({ deps, plan }: SavedInput, chains: Chains): Promise<Map<number, bigint>> {
   const addresses = liveNodes(plan).map(({ address }) => address);
-  const copies = [
-    ...(await observeLoglets(deps.cluster, addresses, { known, isWhole: false })).values(),
-  ].flat();
-  const trimmed = copies.filter(({ trimPoint }) => trimPoint > 0n);
-  return new Map(
-    logs.map(({ logId, start, loglets }) => {
-      const points = loglets.flatMap(({ logletId, base }) =>
-        trimmed.filter((copy) => copy.logletId === logletId).map(({ trimPoint }) => base + trimPoint - 1n),
-      );
-      return [logId, points.reduce(largest, start - 1n)];
-    }),
-  );
+  const copies = await observeLoglets(deps.cluster, addresses, {
+    known: listLogletIds(chains),
+    isWhole: false,
+  });
+  return findLastTrimmed(chains, [...copies.values()].flat());
 }

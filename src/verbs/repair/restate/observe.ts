@@ -6,8 +6,9 @@ import type {
   StoreKind,
 } from '../../../core/restate/evidence.ts';
 import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
+import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
 import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
-import { lastTrimmedLsn, type StalledReplica } from '../../../core/restate/workingCopies.ts';
+import type { StalledReplica } from '../../../core/restate/workingCopies.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
 import { detectStoreKind, type RestateContext } from '../../../engines/restate/observe/observe.ts';
@@ -126,23 +127,13 @@ async function findTrimPoints(
   cluster: RestateCluster,
   { chains, addresses = new Map() }: CopiesState,
 ): Promise<Map<number, bigint>> {
-  const logletIds = [...chains.logs.values()]
-    .flat()
-    .flatMap((one) => (one.kind === 'replicated' ? one.logletId : []));
+  const logletIds = listLogletIds(chains);
   const answers = await Promise.all(
     [...addresses.values()].map((address) => ignorePortError(() => cluster.copies(address, logletIds))),
   );
-  const trimmedCopies = answers.flatMap((copies) => copies ?? []).filter(({ trimPoint }) => trimPoint > 0n);
-  return new Map(
-    [...chains.logs].map(([logId, chain]) => {
-      const segments = chain.flatMap((segment) => [
-        { segment },
-        ...trimmedCopies
-          .filter(({ logletId }) => segment.kind === 'replicated' && segment.logletId === logletId)
-          .map((observed) => ({ segment, observed })),
-      ]);
-      return [logId, lastTrimmedLsn({ segments })];
-    }),
+  return findLastTrimmed(
+    chains,
+    answers.flatMap((copies) => copies ?? []),
   );
 }
 
