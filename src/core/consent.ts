@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import type { Consent } from './reconstruct/consent.ts';
 
 /** The risks that an operator accepts, each with a flag of the same name. `--yes` accepts none of them. */
@@ -22,12 +21,11 @@ export type Risk =
  * A risk as plans and journals store it, and as the operator types it: `--accept-loss orders`. A plan's id covers this
  * text. Only this file builds it or takes it apart.
  */
-export type ConsentFlag = z.infer<typeof consentFlagSchema>;
+export type ConsentFlag = string & { readonly brand: 'ConsentFlag' };
 
-export const consentFlagSchema = z
-  .string()
-  .refine((text) => parseRisk(text) !== undefined, 'is not a known consent')
-  .brand<'ConsentFlag'>();
+export function isConsentFlag(text: string): text is ConsentFlag {
+  return parseRisk(text) !== undefined;
+}
 
 export function encodeConsent({ kind, subject }: Risk): ConsentFlag {
   return (subject === undefined ? `--${kind}` : `--${kind} ${subject}`) as ConsentFlag;

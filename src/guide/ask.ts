@@ -1,4 +1,4 @@
-import { consentFlagSchema, decodeConsent } from '../core/consent.ts';
+import { decodeConsent, isConsentFlag } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
 import type { GuidedQuestion } from '../system/ports.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
@@ -93,8 +93,9 @@ function takes({ kind, choices, word, secret }: Question): string {
 
 /** The key of an answer in an answers file: `rebuild`, `rebuild.apply`, `rebuild.accept-loss.1`, `retire.s1.destroyed`. */
 export function answerKey({ step, item, question }: Pick<Question, 'step' | 'item' | 'question'>): string {
-  const flag = consentFlagSchema.safeParse(question).data;
-  const { kind, subject } = flag === undefined ? { kind: question, subject: undefined } : decodeConsent(flag);
+  const { kind, subject } = isConsentFlag(question)
+    ? decodeConsent(question)
+    : { kind: question, subject: '' };
   return [step, item, kind, subject].filter(Boolean).join('.');
 }
 

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
-import { type ConsentFlag, consentFlagSchema } from '../core/consent.ts';
+import { type ConsentFlag, isConsentFlag } from '../core/consent.ts';
 import type { JournalRecord } from '../plans/runs/journal.ts';
 import { type Playbook, playbookSchema } from './format.ts';
 
@@ -140,9 +140,9 @@ export class Progress {
 
   /** The consent flags, with their values, that were accepted for one item of a step. */
   consents(step: string, item: string): ConsentFlag[] {
-    return this.#answersTo(step, item).flatMap(
-      ({ question }) => consentFlagSchema.safeParse(question).data ?? [],
-    );
+    return this.#answersTo(step, item)
+      .map(({ question }) => question)
+      .filter(isConsentFlag);
   }
 
   items(step: string): readonly string[] | undefined {

@@ -1,6 +1,6 @@
 import { type Cli, optionOrAnswer } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
-import type { RestateConfigInput } from '../../config/schema.ts';
+import type { RestateConfigInput } from '../../config/schema/restate.ts';
 import type { NodeEvidence, NodeIdent, NodeSettings } from '../../core/restate/evidence.ts';
 import { NODES, type NodesConfiguration, toServerId } from '../../core/restate/values.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';

@@ -13,9 +13,8 @@ import {
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../../core/codec/shapes.ts';
-import { consentFlagSchema } from '../../../core/consent.ts';
 import { sideSchema } from '../../../core/reconstruct/holdings.ts';
-import { planHead, plannedResult } from '../../../plans/plan.ts';
+import { consentFlagSchema, planHead, plannedResult } from '../../../plans/plan.ts';
 
 const serverSets = z.array(z.array(serverIdSchema));
 
