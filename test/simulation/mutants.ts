@@ -92,11 +92,11 @@ async function assertSound(seeds: readonly Seed[]): Promise<void> {
 }
 
 async function saveSeeds(caught: ReadonlyMap<string, Seed>): Promise<void> {
-  const lines = MUTATIONS.flatMap(({ name }) => {
+  const entries = MUTATIONS.flatMap(({ name }) => {
     const one = caught.get(name) ?? known[name];
-    return one ? `  ${JSON.stringify(name)}: { "profile": "${one.profile}", "seed": ${one.seed} }` : [];
+    return one ? [[name, { profile: one.profile, seed: one.seed }] as const] : [];
   });
-  await writeFile(KNOWN_SEEDS, `{\n${lines.join(',\n')}\n}\n`);
+  await writeFile(KNOWN_SEEDS, `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`);
 }
 
 async function main(): Promise<number> {
