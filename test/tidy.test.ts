@@ -29,7 +29,7 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['zod', '@node-rs/crc32', 'node:crypto', 'node:zlib'],
   'src/repository/native': ['zod'],
   'src/log/client': [],
-  'src/log/loglets': [],
+  'src/log/loglets': ['zod'],
   'src/log/wire': ['zod'],
   'src/engines/native': ['zod', 'node:path'],
   'src/engines/follow': ['zod'],

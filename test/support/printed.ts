@@ -75,8 +75,8 @@ const OF_NO_CLUSTER = /^vlog-dr (?:sandbox|serve|init|schema|completion|drill|.*
 /** Commands that may contain a placeholder, because only the reader can know the value. */
 const OPEN: ReadonlySet<string> = new Set(['COMMAND --help']);
 
-/** Splits a line into words as a shell does, handling plain words and single quotes. */
+/** Splits a line into words as a shell does, handling plain words and both kinds of quotes. */
 function shellWords(line: string): string[] {
-  const words = line.match(/(?:'[^']*'|\\.|[^\s'\\])+/g) ?? [];
-  return words.map((word) => word.replace(/'([^']*)'|\\(.)/g, (_, quoted, escaped) => quoted ?? escaped));
+  const words = line.match(/(?:'[^']*'|"[^"]*"|\\.|[^\s'\\])+/g) ?? [];
+  return words.map((word) => word.replace(/'([^']*)'|"([^"]*)"|\\(.)/g, '$1$2$3'));
 }
