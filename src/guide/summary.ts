@@ -56,7 +56,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'Do not trim the log, and do not delete its backup.',
   ],
   POSITIONS_REUSED: [
-    'The repository holds committed entries that a log lacks.',
+    'The repository or a server holds committed entries that a log lacks.',
     'Do not trim the log, and do not delete its backup.',
   ],
   SEGMENT_LOST: ['Some positions of a log are no longer on any server.', 'Do not trim past the gap.'],

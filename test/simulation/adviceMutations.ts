@@ -98,4 +98,9 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
       { code: 'const loss = findAcceptedLoss(info, end);', instead: 'const loss = info.segment?.loss;' },
     ],
   },
+  {
+    name: 'take the missing record of a trimmed loss for a contradiction',
+    profiles: ['mixed'],
+    edits: [{ code: 'beyond.map(mayBeAccepted)', instead: 'beyond' }],
+  },
 ];

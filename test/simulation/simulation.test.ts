@@ -81,6 +81,7 @@ describe('seeds that once failed', () => {
     ['mixed', 24866],
     ['mixed', 25841],
     ['mixed', 26329],
+    ['mixed', 28621],
   ])('%s %i violates no invariant', async (profile, seed) => {
     expect((await runSeed(profile, seed)).violations).toEqual([]);
   });

@@ -118,7 +118,7 @@ const CODES = {
   POSITIONS_REUSED: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The repository holds committed entries that ${logs} lack. \`vlog-dr assess --verbose\` shows how to save them.`,
+      `The repository or a server holds committed entries that ${logs} lack. \`vlog-dr assess --verbose\` shows how to save them.`,
   },
   SEGMENT_LOST: {
     severity: 'critical',

@@ -102,10 +102,15 @@ export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
  * many.
  */
 export function givenUpIn(info: LogletInfo): Holding | undefined {
-  const { logletId, index, copies, segment, close } = info;
+  const { segment, close } = info;
   const from = segment?.loss?.from ?? (close?.lossAccepted ? close.end : undefined);
-  const holders = copies.filter(({ state }) => from !== undefined && state.localTail > from);
-  if (from === undefined || holders.length === 0) return undefined;
+  return from === undefined ? undefined : heldBeyond(info, from);
+}
+
+export function heldBeyond(info: LogletInfo, from: Position): Holding | undefined {
+  const { logletId, index, copies } = info;
+  const holders = copies.filter(({ state }) => state.localTail > from);
+  if (holders.length === 0) return undefined;
   const to = highest(
     holders.map(({ state }) => state.localTail),
     from,

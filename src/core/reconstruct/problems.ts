@@ -1,7 +1,6 @@
 import type { NonWitness } from '../coverage.ts';
 import { compareGenerations, describeGeneration } from '../generation.ts';
 import type { LogId, Position, ServerId } from '../ids.ts';
-import type { LogletState } from '../logletState.ts';
 import { capital, listed, logsText } from '../logNames.ts';
 import { type Contradiction, contradictionText } from '../tail.ts';
 import type { Branching } from './branch.ts';
@@ -9,6 +8,7 @@ import { hostsOfOtherSide, mayBeTrimmedPast, setsThatWouldDecide, type Witnesses
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
 import type { LogletInfo, MergedLoglets } from './logletInfo.ts';
+import { findOverruns, isDecidedLater, isTrimmedUpTo } from './overrun.ts';
 import type { SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
 
@@ -148,21 +148,20 @@ function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
 }
 
 /** Checks that the state of the stores agrees with the segment boundaries of the chain. */
-function boundaryProblems({ path, end }: ProblemInput): LogProblem[] {
+function boundaryProblems({ path, end, trim }: ProblemInput): LogProblem[] {
   return path.flatMap((info, index) => {
     const next = path[index + 1];
     const boundary = next?.start ?? (end?.last.state === 'sealed' ? end.last.tail : undefined);
-    // If a later recovery fixed this boundary, it reported the cost at that time, and its decision is final.
     if (boundary === undefined || isDecidedLater(info, next)) return [];
     const gap = next === undefined && end?.last.state === 'sealed' ? end.last.contradiction : undefined;
-    return [...committedBeyond(info, { boundary, next, gap }), ...closeAgainst(info, next)];
+    const beyond = committedBeyond(info, { boundary, next, gap });
+    return [...(isTrimmedUpTo(next, trim) ? beyond.map(mayBeAccepted) : beyond), ...closeAgainst(info, next)];
   });
 }
 
-function isDecidedLater(info: LogletInfo, next: LogletInfo | undefined): boolean {
-  if (info.segment?.loss !== undefined) return true;
-  const [own, later] = [info.descriptor?.generation, next?.descriptor?.generation];
-  return own !== undefined && later !== undefined && compareGenerations(later, own) > 0;
+function mayBeAccepted(problem: LogProblem): LogProblem {
+  const doubt = 'The segment was trimmed, so nothing shows whether an operator accepted that loss.';
+  return { ...problem, weighs: 'unproven', message: `${problem.message} ${doubt}` };
 }
 
 function isEndedLater({ descriptor, lastIn }: LogletInfo): boolean {
@@ -186,11 +185,7 @@ function committedBeyond(
     readonly gap: Contradiction | undefined;
   },
 ): LogProblem[] {
-  // An operator has already accepted this loss, knowing that such a store may return.
-  if (info.copies.some(({ state: { close } }) => close?.lossAccepted && close.end === boundary)) return [];
-  const beyond = info.copies.filter(
-    ({ state }) => state.knownCommitted > boundary && !isOfOtherSide(state, next),
-  );
+  const beyond = findOverruns(info, boundary, next);
   const highest = beyond.reduce(
     (most, copy) => (copy.state.knownCommitted > most ? copy.state.knownCommitted : most),
     0n,
@@ -206,14 +201,6 @@ function committedBeyond(
           : contradictionText(gap, `segment ${info.index}`),
     },
   ];
-}
-
-/**
- * Reports whether the other side of a fork closed this copy at its own boundary, and raised `knownCommitted` to it. The
- * boundaries of both sides lie above everything that was acknowledged before the fork.
- */
-function isOfOtherSide({ close, knownCommitted }: LogletState, next: LogletInfo | undefined): boolean {
-  return next !== undefined && close?.successor.logletId !== next.logletId && close?.end === knownCommitted;
 }
 
 /**

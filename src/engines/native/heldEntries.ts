@@ -4,6 +4,7 @@ import { DrError, NOTHING_WRITTEN } from '../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { givenUpIn, type Holding, listHoldings } from '../../core/reconstruct/holdings.ts';
+import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import type { Reply } from '../../log/askAll.ts';
 import { readCopy, readStripes, type Sources } from '../../log/loglets/readCopy.ts';
@@ -129,7 +130,7 @@ async function lookUpHeld(
     stopped.length === 0 ? cluster.logServers : new Map(stopped.map((one) => [one.serverId, one]));
   const asked = stopped.length === 0 ? cluster : { ...cluster, logServers: new Map() };
   const dataDirs = stopped.map((one) => ({ name: one.dataDir, inventory: () => one.inventory() }));
-  const { branching } = reconstructLog(
+  const { branching, trim } = reconstructLog(
     await observe(asked, { useRepository: false, dataDirs }),
     logId,
     NO_CONSENT,
@@ -138,6 +139,7 @@ async function lookUpHeld(
   const installed = listHoldings([...path, ...otherSides, ...abandoned]);
   const held = [
     ...path.flatMap((info) => givenUpIn(info) ?? []),
+    ...findTrimmedOverruns(path, trim),
     ...installed,
     ...listHoldings([...candidates, ...orphans]),
   ].find((one) => one.logletId === logletId);

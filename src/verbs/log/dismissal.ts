@@ -6,6 +6,7 @@ import type { LogId, LogletId } from '../../core/ids.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, lostBeside } from '../../core/reconstruct/holdings.ts';
+import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
 import { readBackedUp } from '../../engines/native/backedUp.ts';
 import { backupData } from '../../engines/native/backupData.ts';
@@ -32,7 +33,7 @@ interface DismissRequest {
  * been dealt with. The dismissal is stored in the chain, so that every machine sees it. Nothing is deleted, and no
  * verdict depends on it. A rebuild from the loglets alone loses the dismissal, and the finding reappears.
  *
- * The same holds for backed-up entries beyond the end of a segment. Objects that differ from the segment itself are set aside
+ * The same holds for entries beyond the end of a segment. Objects that differ from the segment itself are set aside
  * in the repository instead, so that the entries which replaced them can be backed up.
  */
 export async function planDismiss(cluster: Cluster, request: DismissRequest): Promise<DismissPlan> {
@@ -52,6 +53,7 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
   );
   const loglets = [
     ...lostBeside(rebuilt.branching, chain),
+    ...findTrimmedOverruns(rebuilt.branching.path, rebuilt.trim).filter((one) => !handled.has(one.logletId)),
     ...[...beyond, ...differences].map(toHolding),
   ].filter(isAsked);
   const setAside = differences.length > 0 && {

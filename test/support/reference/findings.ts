@@ -32,7 +32,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   BACKUP_DIFFERS:
     'The repository and the servers hold different entries at the same position of a loglet. The segment is not backed up until you export and dismiss the old entries.',
   POSITIONS_REUSED:
-    'The repository holds committed entries beyond the end of a segment, and the log has continued without them. It is a warning if a loss was accepted there.',
+    'The repository or a server holds committed entries beyond the end of a segment, and the log has continued without them. It is a warning if a loss was accepted there.',
   SEGMENT_LOST: 'No server has some positions. A backup of the entries or an old disk may still have them.',
   LOGLET_UNSEALABLE:
     'The end of a log is unknown, because unreachable servers could hold the only copies of acknowledged entries.',

@@ -9,6 +9,7 @@ import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { applyRepair, planRepair } from '../../../src/verbs/repair/native/apply.ts';
 import { laterGeneration } from '../../contract/logServerWorld.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
+import { followAdvice, openFindings } from '../../support/followAdvice.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
 /**
@@ -101,3 +102,41 @@ test('a trim point from before a recovery does not remove entries that were appe
   cluster.metaStore.lose();
   expect(deriveState(await observeCluster(operationsOn(cluster))).logs[0]?.rebuilt.trimPoint).toBe(2n);
 });
+
+/** A server misses an accepted loss of `b c d` and the trim that deletes every record of it, and then returns. */
+async function returnedAfterTrim(trimPoint: bigint) {
+  const cluster = await TestCluster.start();
+  await cluster.client().append(payloads('a', 'b', 'c'));
+  await cluster.client().append(payloads('d'));
+  const [{ logletId }] = (await cluster.client().chain()).segments;
+  const [sleeper] = await cluster.members();
+  sleeper.kill();
+  await cluster.acceptLoss(1n);
+  await cluster.client().append(payloads('w', 'x', 'y', 'z'));
+  await cluster.client().trim(trimPoint);
+  sleeper.restart();
+  return { cluster, logletId, ops: operationsOn(cluster) };
+}
+
+test('given-up entries of a trimmed segment are reported until they are dismissed, and can be exported', async () => {
+  const { cluster, ops, logletId } = await returnedAfterTrim(2n);
+  expect(await openFindings(ops)).toEqual(['POSITIONS_REUSED']);
+  const { held, readers } = await findHeld(ops, { logId: LOG, logletId, stopped: [] });
+  const written: Written = { entries: 0, missing: [] };
+  for await (const line of heldLines(readers, [held], written)) expect(line).toContain(logletId);
+  expect([held.from, written]).toEqual([1n, { entries: 3, missing: [] }]);
+  expect(await followAdvice(ops)).toEqual(['log dismiss']);
+  expect(await openFindings(ops)).toEqual([]);
+  expect(await texts(cluster.client())).toEqual(['x', 'y', 'z']);
+});
+
+test.each([2n, 4n])(
+  'a rebuild is unproven if a trim to %s may have deleted the record of a loss',
+  async (to) => {
+    const { cluster, ops } = await returnedAfterTrim(to);
+    cluster.metaStore.lose();
+    expect(deriveState(await observeCluster(ops)).logs[0].rebuilt.problems).toMatchObject([
+      { kind: 'committed beyond the tail', weighs: 'unproven' },
+    ]);
+  },
+);

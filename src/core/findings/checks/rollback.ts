@@ -6,6 +6,7 @@ import type { LogId, LogletId, Position } from '../../ids.ts';
 import { listed } from '../../logNames.ts';
 import { backedUpOf } from '../../reconstruct/backedUp.ts';
 import { exportCommand } from '../../reconstruct/holdings.ts';
+import { findTrimmedOverruns } from '../../reconstruct/overrun.ts';
 import { type DisplacedEntries, findRolledBackTail } from '../../rollback.ts';
 import { tailAnswer } from '../../tail.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
@@ -84,6 +85,20 @@ const positionsReused: Check = (state) =>
       });
   });
 
+const trimmedOverrun: Check = ({ logs }) =>
+  logs.flatMap(({ logId, register, rebuilt: { branching, trim } }) =>
+    findTrimmedOverruns(branching.path, trim)
+      .filter(({ logletId }) => register !== undefined && register.dismissed?.includes(logletId) !== true)
+      .map(({ logletId, index, from, to, servers }) => ({
+        code: 'POSITIONS_REUSED',
+        serverIds: servers,
+        ...adviseExport(
+          { logId, logletId },
+          `Segment ${index} of log ${logId} ends at ${from}, but has entries up to ${to} on ${listed(servers)}. The log lacks them, although some were acknowledged. The segment was trimmed, so nothing shows whether an operator accepted that loss.`,
+        ),
+      })),
+  );
+
 const backupDiffers: Check = ({ differences = [] }) =>
   differences.map(({ logId, logletId, index, from, to }) => ({
     code: 'BACKUP_DIFFERS',
@@ -103,4 +118,9 @@ function adviseExport({ logId, logletId }: { logId: LogId; logletId: LogletId },
   return { logId, logletId, next, message };
 }
 
-export const rollbackChecks: readonly Check[] = [tailWentBack, positionsReused, backupDiffers];
+export const rollbackChecks: readonly Check[] = [
+  tailWentBack,
+  positionsReused,
+  trimmedOverrun,
+  backupDiffers,
+];
