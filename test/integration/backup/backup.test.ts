@@ -16,6 +16,7 @@ import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts
 import type { Repository } from '../../../src/repository/repository.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { backupNow } from '../../../src/verbs/backup/command.ts';
+import { backupResultSchema } from '../../../src/verbs/backup/results.ts';
 import { diffBackups, listBackups, showBackup } from '../../../src/verbs/backups/list.ts';
 import { applyPrune, describePrune, planPruneBackups } from '../../../src/verbs/backups/prune.ts';
 import * as results from '../../../src/verbs/backups/results.ts';
@@ -69,7 +70,7 @@ describe('backups of a cluster', () => {
         { logId: OTHER, outcome: 'written', version: 1, added: [] },
       ],
     });
-    printed(results.backupResultSchema, result);
+    printed(backupResultSchema, result);
     expect(await deps.snapshots.loadConfig()).toMatchObject({ text: 'cluster: {}' });
     expect(await backupNow(deps)).toMatchObject({ logs: [{ outcome: 'there' }, { outcome: 'there' }] });
   });
@@ -116,7 +117,7 @@ describe('backups of a cluster', () => {
     });
     expect(result.logs[0]?.problem?.message).toContain('is not treated as a backup');
     expect(await deps.snapshots.newest(LOG)).toMatchObject({ document: { chain: forked } });
-    printed(results.backupResultSchema, result);
+    printed(backupResultSchema, result);
   });
 
   test('refuse a register that was rolled back and then grew past the backup', async () => {
