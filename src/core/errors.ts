@@ -148,6 +148,25 @@ export async function ignorePortError<T>(
   return result instanceof PortError ? undefined : result;
 }
 
+/** Runs `call`, and returns `undefined` in place of a `DrError` with one of these codes (by default, any code). */
+export async function ignoreDrError<T>(
+  call: () => T | Promise<T>,
+  ...codes: ErrorCode[]
+): Promise<T | undefined> {
+  try {
+    return await call();
+  } catch (error) {
+    if (error instanceof DrError && (codes.length === 0 || codes.includes(error.code))) return undefined;
+    throw error;
+  }
+}
+
+/** A `catch` handler that turns an expected failure into a value, and rethrows a bug. */
+export function asFailure(error: unknown): Failure {
+  if (isFailure(error)) return error;
+  throw error;
+}
+
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

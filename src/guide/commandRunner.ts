@@ -2,7 +2,7 @@ import { type Options, toFlag } from '../cli/options.ts';
 import { type Invocation, parseCommandLine, runInvocation } from '../cli/program.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
-import { DrError } from '../core/errors.ts';
+import { ignoreDrError } from '../core/errors.ts';
 import { parseMoment } from '../core/moment.ts';
 import type { AnyConnection } from '../engines/connection.ts';
 import { toAbsoluteTime } from '../engines/restate/restore/relativeTime.ts';
@@ -12,7 +12,7 @@ import { assessAny } from '../verbs/assess/command.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { describeSavedPlan } from '../verbs/runs/command.ts';
 import { decodePlanFile, findRun } from '../verbs/savedPlans.ts';
-import type { Outcome, Planned, Runner } from './context.ts';
+import type { Outcome, Runner } from './context.ts';
 import { playbookCommands } from './library.ts';
 import { Pages } from './pages.ts';
 
@@ -146,7 +146,11 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       const { text } = await runCommand([...command, '--plan-out', file], { reporter });
       return { plan: decodePlanFile(file, await app.readText(file)).plan, file, text };
     },
-    savedPlan: (file) => readSavedPlan(app, file),
+    savedPlan: (file) =>
+      ignoreDrError(async () => {
+        const saved = decodePlanFile(file, await app.readText(file));
+        return { plan: saved.plan, file, text: await describeSavedPlan(saved, app.out) };
+      }),
     apply: (file, confirm) => {
       const prompter = { ...app.prompter, interactive: true, typed: confirm };
       return anew(() => runCommand(['apply', file], { prompter }));
@@ -155,14 +159,4 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     pass: (command) => runInvocation(app, invocationOf(command, [])),
     resume: (runId) => anew(() => runCommand(['runs', 'resume', runId])),
   };
-}
-
-async function readSavedPlan(app: App, file: string): Promise<Planned | undefined> {
-  try {
-    const saved = decodePlanFile(file, await app.readText(file));
-    return { plan: saved.plan, file, text: await describeSavedPlan(saved, app.out) };
-  } catch (error) {
-    if (error instanceof DrError) return undefined;
-    throw error;
-  }
 }

@@ -3,7 +3,7 @@ import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../cli/program.ts';
 import type { AnyConfig } from '../config/config.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, ignoreDrError } from '../core/errors.ts';
 import type { App } from '../verbs/app.ts';
 import type { Playbook } from './format.ts';
 import { badFile, type Commands, type Parsed, parsePlaybook } from './parse.ts';
@@ -31,7 +31,8 @@ export async function loadPlaybooks(
   }
   for (const directory of await ownDirectories(app, options)) {
     for (const file of await yamlFiles(app, directory)) {
-      const playbook = await readOwnPlaybook(app, file);
+      // The file may be invalid, unreadable or too large.
+      const playbook = (await ignoreDrError(() => readPlaybook(app, file)))?.playbook;
       if (playbook !== undefined) known.set(playbook.id, { playbook, file, isShipped: false });
       else app.reporter.warn(`${file} was skipped. \`vlog-dr playbook lint ${file}\` shows its problems.`);
     }
@@ -58,21 +59,8 @@ export async function readPlaybook(app: App, file: string): Promise<Parsed> {
   return parsePlaybook(await app.readText(file), playbookCommands(app.commandTable));
 }
 
-/** Returns `undefined` if the file is invalid, unreadable or too large. */
-async function readOwnPlaybook(app: App, file: string): Promise<Playbook | undefined> {
-  try {
-    return (await readPlaybook(app, file)).playbook;
-  } catch (error) {
-    if (error instanceof DrError) return undefined;
-    throw error;
-  }
-}
-
 export function configIfAny(app: App): Promise<AnyConfig | undefined> {
-  return app.anyConfig().catch((error: unknown) => {
-    if (error instanceof DrError && error.code === 'E_CONFIG') return undefined;
-    throw error;
-  });
+  return ignoreDrError(() => app.anyConfig(), 'E_CONFIG');
 }
 
 /**

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
-import { DrError } from '../core/errors.ts';
+import { ignoreDrError } from '../core/errors.ts';
 import { decodeSavedPlan, type SavedPlan } from '../plans/file.ts';
 import type { PlanApp, PlanKind } from '../plans/flow.ts';
 import { plannedResult } from '../plans/plan.ts';
@@ -106,16 +106,8 @@ export async function findRun(
   for (const { runId, state } of (await store.list()).reverse()) {
     if (state === 'unreadable' || state === 'refused') continue;
     const { planJson } = await store.show(runId);
-    if (planIdOf(runId, planJson) === planId) return { runId, isDone: state === 'done' };
+    const saved = await ignoreDrError(() => decodePlanFile(runId, planJson));
+    if (saved?.plan.planId === planId) return { runId, isDone: state === 'done' };
   }
   return undefined;
-}
-
-function planIdOf(runId: string, planJson: string): string | undefined {
-  try {
-    return decodePlanFile(runId, planJson).plan.planId;
-  } catch (error) {
-    if (error instanceof DrError) return undefined;
-    throw error;
-  }
 }

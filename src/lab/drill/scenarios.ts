@@ -1,5 +1,5 @@
 import { usageError } from '../../cli/options.ts';
-import { DrError } from '../../core/errors.ts';
+import { ignoreDrError } from '../../core/errors.ts';
 import { etcdProgram } from '../sandbox/etcd.ts';
 import { type AnyScenario, isRestate } from './scenario.ts';
 import { restateBadRelease } from './scenarios/badRelease.ts';
@@ -58,21 +58,11 @@ export function findScenario(name: string): AnyScenario {
 
 /** Returns the name of a program that the scenario needs and that is not installed, or `null`. */
 export async function missingFor(scenario: AnyScenario): Promise<string | null> {
-  if (isRestate(scenario) && (await isMissing(restateProgram))) return 'restate-server';
-  return scenario.cluster.metaStores[0] === 'etcd' && (await isMissing(etcdProgram)) ? 'etcd' : null;
+  if (isRestate(scenario) && !(await ignoreDrError(restateProgram))) return 'restate-server';
+  return scenario.cluster.metaStores[0] === 'etcd' && !(await ignoreDrError(etcdProgram)) ? 'etcd' : null;
 }
 
 export async function restateProgram(): Promise<string> {
   const { serverProgram } = await import('../../engines/restate/nodes/local.ts');
   return await serverProgram();
-}
-
-async function isMissing(find: () => Promise<string>): Promise<boolean> {
-  try {
-    await find();
-    return false;
-  } catch (error) {
-    if (error instanceof DrError) return true;
-    throw error;
-  }
 }

@@ -1,6 +1,6 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { sha256 } from '../../core/canonical.ts';
-import { DrError, isFailure } from '../../core/errors.ts';
+import { asFailure, DrError, isFailure } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { AppendResult } from '../../log/client/appendQueue.ts';
@@ -126,14 +126,10 @@ class Load {
     const { reconfigureEvery, entries, log, reporter, signal } = this.#options;
     const isDue = reconfigureEvery !== undefined && this.#counts.entries % reconfigureEvery === 0;
     if (!isDue || this.#counts.entries === entries || signal.aborted) return;
-    try {
-      await log.reconfigure();
-      this.#counts.reconfigurations += 1;
-    } catch (error) {
-      // The load continues in the current loglet, because appends do not need the MetaStore.
-      if (!isFailure(error)) throw error;
-      reporter.warn(`not reconfigured: ${error.message}`);
-    }
+    const result = await log.reconfigure().catch(asFailure);
+    // After a failure the load continues in the current loglet, because appends do not need the MetaStore.
+    if (isFailure(result)) reporter.warn(`not reconfigured: ${result.message}`);
+    else this.#counts.reconfigurations += 1;
   }
 
   #payload(number: number): Uint8Array {

@@ -4,7 +4,7 @@ import type { RepositoryConfig } from '../../config/config.ts';
 import { extractCluster } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { DrError } from '../../core/errors.ts';
+import { ignoreDrError } from '../../core/errors.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
 import { momentText } from '../../core/text.ts';
 import { listCurrentClusters, readNewestRegisters } from '../../engines/restate/backup/backedUp.ts';
@@ -50,12 +50,9 @@ export async function findStoredCluster(
   for (const config of [access, versioned]) {
     const repository = keyless(await app.openRepository(config));
     const all = await listClusters(app, repository, id);
-    if (all.length > 0)
-      return {
-        repository,
-        access,
-        cluster: choose(repository, all, { driver, id, name: selectName(app, options, all) }),
-      };
+    if (all.length === 0) continue;
+    const name = selectName(app, options, all);
+    return { repository, access, cluster: choose(repository, all, { driver, id, name }) };
   }
   throw usageError(`${access.url} holds no backup of any cluster. Check the URL, including its prefix.`);
 }
@@ -93,7 +90,10 @@ async function resolveRepository(app: Files, options: Options<'init'>): Promise<
 async function listClusters(app: Cli, repository: Repository, wanted?: string): Promise<StoredCluster[]> {
   const native = (await clustersIn(repository)).map(async (id): Promise<StoredCluster> => {
     const saved = reduce(await loadConfig({ repository, clusterId: id }), { id });
-    return { driver: 'native', id, ...omitUndefined({ saved, name: saved && readName(saved) }) };
+    // An invalid configuration of one cluster must not prevent the recovery of another.
+    const config =
+      saved && (await ignoreDrError(() => parseConfigText(saved.text, 'the saved configuration')));
+    return { driver: 'native', id, ...omitUndefined({ saved, name: config?.cluster.name }) };
   });
   const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
   const listRestate = async (): Promise<StoredCluster[]> => {
@@ -117,16 +117,6 @@ function reduce(
   identity: Parameters<typeof extractCluster>[1],
 ): SavedConfig | undefined {
   return saved && { savedAt: saved.savedAt, text: extractCluster(saved.text, identity) };
-}
-
-/** An invalid configuration of one cluster must not prevent the recovery of another. */
-function readName({ text }: SavedConfig): string | undefined {
-  try {
-    return parseConfigText(text, 'the saved configuration').cluster.name;
-  } catch (error) {
-    if (error instanceof DrError) return undefined;
-    throw error;
-  }
 }
 
 function choose(

@@ -3,7 +3,7 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { type Chain, lastSegment } from '../../core/chain.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { isPortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { incarnation, type ServerId, storeId } from '../../core/ids.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { byName, logsText } from '../../core/logNames.ts';
@@ -98,32 +98,26 @@ export async function readChains(
  * The servers can tell which, because they remember whether they were ever given loglets.
  */
 async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
-  try {
-    const chains = await readRegisters(metaStore);
-    if (chains.length > 0) return chains;
-    const replies = await askAll(logServers, logServers.keys(), async (server) => ({
-      ok: true,
-      value: await server.status(),
-    }));
-    const isUsed = replies.some((reply) => reply.kind === 'yes' && reply.value.pledged > 0);
-    return isUsed ? 'it holds no logs, although the servers have been given loglets' : chains;
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return error.message;
-  }
+  const chains = await attempt(() => readRegisters(metaStore));
+  if (isPortError(chains)) return chains.message;
+  if (chains.length > 0) return chains;
+  const replies = await askAll(logServers, logServers.keys(), async (server) => ({
+    ok: true,
+    value: await server.status(),
+  }));
+  const isUsed = replies.some((reply) => reply.kind === 'yes' && reply.value.pledged > 0);
+  return isUsed ? 'it holds no logs, although the servers have been given loglets' : chains;
 }
 
 async function fromSnapshots({ snapshots }: Cluster): Promise<KnownChain[]> {
   const known: KnownChain[] = [];
-  try {
+  await ignorePortError(async () => {
     for await (const logId of snapshots?.listLogs() ?? []) {
       const newest = await snapshots?.newest(logId);
       if (newest !== undefined && 'document' in newest)
         known.push({ chain: newest.document.chain, from: 'snapshot' });
     }
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-  }
+  });
   return known;
 }
 

@@ -1,6 +1,6 @@
 import { type Chain, chainDigest, identityOf, lastSegment } from '../../../core/chain.ts';
 import { chainSchema } from '../../../core/codec/shapes.ts';
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { compareGenerations, sameGeneration } from '../../../core/generation.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
@@ -166,10 +166,11 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
   let expected = log.registerBefore ?? undefined;
   let current: Chain | undefined;
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
-    const { outcome } = await into.compareAndSet(log.logId, expected, chain).catch((error: unknown) => {
-      if (isPortError(error, 'outcomeUnknown')) return { outcome: 'unknown' as const };
-      throw error;
-    });
+    const reply = await ignorePortError(
+      () => into.compareAndSet(log.logId, expected, chain),
+      'outcomeUnknown',
+    );
+    const outcome = reply?.outcome ?? 'unknown';
     if (outcome === 'installed') return chain;
     // The register may hold our own write, if the reply was lost or an earlier run was killed right after writing.
     current = await into.get(log.logId);

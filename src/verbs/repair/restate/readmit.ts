@@ -1,4 +1,4 @@
-import { isFailure } from '../../../core/errors.ts';
+import { asFailure, isFailure } from '../../../core/errors.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
 import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { NODES, toNodeId, toServerId } from '../../../core/restate/values.ts';
@@ -31,12 +31,8 @@ export async function readDirectories(
 async function readDirectory(processControl: NodeControl, name: string): Promise<OfflineMarker | string> {
   const dataDir = processControl.locations.find((node) => node.name === name)?.dataDir;
   if (dataDir === undefined) return 'the configuration has no `dataDir` for it.';
-  try {
-    return await processControl.marker(dataDir, name);
-  } catch (error) {
-    if (isFailure(error)) return error.message.replace(/\.?$/, '.');
-    throw error;
-  }
+  const marker = await processControl.marker(dataDir, name).catch(asFailure);
+  return isFailure(marker) ? marker.message.replace(/\.?$/, '.') : marker;
 }
 
 /** Checks the directory again, because the plan may be applied long after it was made. */

@@ -1,4 +1,4 @@
-import { isPortError, refusal } from '../../../core/errors.ts';
+import { attempt, isPortError, refusal } from '../../../core/errors.ts';
 import { endOfLog } from '../../../core/restate/endLog.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -65,13 +65,9 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
 }
 
 async function readStore({ registers }: RestateCluster, observed: readonly NodeEvidence[]) {
-  try {
-    const set = await registers.readAll();
-    const detail = outdatedStore(new Map([...set].map(([key, { version }]) => [key, version])), observed);
-    if (detail !== undefined && set.size > 0) return { state: 'lost' as const, registers: set, detail };
-    return { state: set.size === 0 ? ('empty' as const) : ('serves' as const), registers: set };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { state: 'lost' as const, registers: new Map(), detail: error.message };
-  }
+  const set = await attempt(() => registers.readAll());
+  if (isPortError(set)) return { state: 'lost' as const, registers: new Map(), detail: set.message };
+  const detail = outdatedStore(new Map([...set].map(([key, { version }]) => [key, version])), observed);
+  if (detail !== undefined && set.size > 0) return { state: 'lost' as const, registers: set, detail };
+  return { state: set.size === 0 ? ('empty' as const) : ('serves' as const), registers: set };
 }

@@ -1,7 +1,7 @@
 import type { DataObject } from '../../../../core/archive.ts';
 import { digestOf } from '../../../../core/canonical.ts';
 import type { Entry } from '../../../../core/chain.ts';
-import { isPortError } from '../../../../core/errors.ts';
+import { ignorePortError } from '../../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../../core/ids.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 
@@ -15,10 +15,5 @@ export async function readSound(
   archive: LogArchive,
   { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },
 ): Promise<readonly Entry[] | undefined> {
-  try {
-    return await archive.readObject(logId, logletId, object);
-  } catch (error) {
-    if (isPortError(error, 'corrupt', 'notFound')) return undefined;
-    throw error;
-  }
+  return await ignorePortError(() => archive.readObject(logId, logletId, object), 'corrupt', 'notFound');
 }
