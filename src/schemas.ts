@@ -42,11 +42,12 @@ import {
 import { pointTestedSchema } from './verbs/backups/testPoint.ts';
 import { restateTestedSchema } from './verbs/backups/testRestate.ts';
 import { testRestoreResultSchema } from './verbs/backups/testRestore.ts';
-import { doctorResultSchema, initResultSchema } from './verbs/doctor/clocks.ts';
+import { doctorResultSchema } from './verbs/doctor/result.ts';
 import { emptyNodesResultSchema } from './verbs/empty-nodes/plan.ts';
 import { fenceResultSchema } from './verbs/fence/plan.ts';
 import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
 import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './verbs/history/results.ts';
+import { initResultSchema } from './verbs/init/write.ts';
 import { keyMadeSchema } from './verbs/keys/create.ts';
 import { keysRevokeSchema } from './verbs/keys/revoke.ts';
 import { keysListSchema } from './verbs/keys/signers.ts';

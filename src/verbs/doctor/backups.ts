@@ -11,7 +11,7 @@ import { checkPoint } from '../../repository/checks/points.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { RestatePoint } from '../../repository/restorePoint.ts';
-import type { DoctorCheck } from './clocks.ts';
+import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 /** Checks the record archive and the last test restore, as far as the cluster has them. */
 export async function checkRestorable(connection: AnyConnection, now: number): Promise<DoctorCheck[]> {
@@ -39,13 +39,7 @@ async function checkArchive(archive: RecordArchive, now: number): Promise<Doctor
   const [problem] = report.problems;
   if (problem === undefined) return [{ check, state: newest ? 'ok' : 'warning', detail }];
   const advice = 'Run `vlog-dr backup --data` to replace the objects that the cluster can still supply.';
-  return [
-    {
-      check,
-      state: newest ? 'warning' : 'failed',
-      detail: `${detail}. ${describeProblem(problem)} ${advice}`,
-    },
-  ];
+  return [(newest ? warned : failed)(check, `${detail}. ${describeProblem(problem)} ${advice}`)];
 }
 
 async function checkTestRestore(repository: Repository, cluster: CheckedCluster): Promise<DoctorCheck[]> {
@@ -54,8 +48,8 @@ async function checkTestRestore(repository: Repository, cluster: CheckedCluster)
   if (last === undefined) return [];
   const at = momentText(last.startedAt);
   return last.ok
-    ? [{ check, state: 'ok', detail: `passed at ${at}, in ${durationText(last.durationMs)}` }]
-    : [{ check, state: 'failed', detail: `failed at ${at}. ${last.problems.join(' ')}` }];
+    ? [passed(check, `passed at ${at}, in ${durationText(last.durationMs)}`)]
+    : [failed(check, `failed at ${at}. ${last.problems.join(' ')}`)];
 }
 
 /** Returns the objects of a Restate point that the repository has lost. */
@@ -76,10 +70,10 @@ export async function checkLifecycle(options: BackendOptions): Promise<DoctorChe
   if (rules === undefined || isPortError(rules)) {
     const reason = rules ? reasonOf(rules) : 'The storage API does not report them.';
     const detail = `not checked. ${reason} Make sure that no rule deletes or archives objects in ${options.url}.`;
-    return [{ check, state: 'ok', detail }];
+    return [passed(check, detail)];
   }
-  if (rules.length === 0) return [{ check, state: 'ok', detail: `none expires objects in ${options.url}` }];
+  if (rules.length === 0) return [passed(check, `none expires objects in ${options.url}`)];
   const named = rules.map(({ name, action, when }) => `rule ${name} ${action} objects ${when}`).join('; ');
   const detail = `${named}. New backups keep using old objects, so this breaks even the newest backup. Exclude ${options.url} from the rule, and let \`vlog-dr backups prune\` delete old backups.`;
-  return [{ check, state: 'warning', detail }];
+  return [warned(check, detail)];
 }

@@ -1,8 +1,8 @@
-import { z } from 'zod';
 import { ignorePortError } from '../../core/errors.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { systemClock } from '../../system/machine.ts';
 import { type Clock, type ClockReading, MAX_SKEW_MS } from '../../system/ports.ts';
+import { type DoctorCheck, passed, warned } from './result.ts';
 
 /** S3 rejects requests from a client whose clock is off by more than this. */
 const REFUSED_MS = 15 * 60_000;
@@ -15,20 +15,12 @@ const REFUSED_MS = 15 * 60_000;
 export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
   const skewed = readings.filter(({ aheadMs }) => Math.abs(aheadMs) > MAX_SKEW_MS);
   if (readings.length === 0) return [];
-  if (skewed.length === 0) {
-    const detail = `${readings.length} clocks agree with this machine's`;
-    return [{ check: 'Clocks', state: 'ok', detail }];
-  }
+  if (skewed.length === 0) return [passed('Clocks', `${readings.length} clocks agree with this machine's`)];
   const all = readings.map(({ aheadMs }) => aheadMs).sort((a, b) => a - b);
   const middle = all[Math.floor(all.length / 2)] ?? 0;
   const isOurs = all.length > 1 && all.every((one) => Math.abs(one - middle) <= MAX_SKEW_MS);
-  if (isOurs)
-    return [{ check: 'Clock of this machine', state: 'warning', detail: oursText(all.length, -middle) }];
-  return skewed.map(({ of, aheadMs }) => ({
-    check: `Clock of ${of}`,
-    state: 'warning',
-    detail: `${apart(aheadMs)} this machine's`,
-  }));
+  if (isOurs) return [warned('Clock of this machine', oursText(all.length, -middle))];
+  return skewed.map(({ of, aheadMs }) => warned(`Clock of ${of}`, `${apart(aheadMs)} this machine's`));
 }
 
 /** Reads the clocks of the Restate nodes at these addresses. Only nodes with the admin role report their time. */
@@ -59,25 +51,3 @@ function apart(aheadMs: number): string {
   const seconds = Math.round(Math.abs(aheadMs) / 1000);
   return `${seconds} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
 }
-
-export const doctorResultSchema = z.object({
-  ok: z.boolean(),
-  checks: z.array(
-    z.object({
-      check: z.string(),
-      /** Set for the checks that other checks or the exit code depend on. */
-      part: z.enum(['server', 'repository']).exactOptional(),
-      /** `failed`: the problem prevents a recovery. `warning`: it will prevent one later, or makes one harder. */
-      state: z.enum(['ok', 'warning', 'failed']),
-      detail: z.string(),
-    }),
-  ),
-});
-export type DoctorResult = z.output<typeof doctorResultSchema>;
-export type DoctorCheck = DoctorResult['checks'][number];
-
-export const initResultSchema = z.object({
-  file: z.string(),
-  cluster: z.object({ id: z.string(), name: z.string() }),
-  logServers: z.array(z.object({ id: z.string(), url: z.string(), location: z.string() })),
-});

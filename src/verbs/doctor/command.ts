@@ -1,16 +1,13 @@
-import type { Command, Endpoints } from '../../cli/app.ts';
+import type { Cli, Command, Endpoints } from '../../cli/app.ts';
 import { type AnyConfig, clusterIdIn } from '../../config/config.ts';
-import type { Location } from '../../core/durability.ts';
 import { describeDegraded } from '../../core/ensemble.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { attempt, DrError, isPortError, reasonOf } from '../../core/errors.ts';
+import { asFailure, attempt, DrError, isFailure, isPortError, reasonOf } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
 import { logsText } from '../../core/logNames.ts';
-import { folded, momentText } from '../../core/text.ts';
-import type { AnyConnection } from '../../engines/connection.ts';
-import { restateDeps } from '../../engines/connection.ts';
+import { folded, momentText, plural } from '../../core/text.ts';
+import { type AnyConnection, type Connection, restateDeps } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { heldLog, mapLimit } from '../../engines/native/observePoint.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
@@ -20,22 +17,18 @@ import type { RunSummary } from '../../plans/runs/journal.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { RestorePoint } from '../../repository/restorePoint.ts';
-import type { ClockReading } from '../../system/ports.ts';
 import { assess } from '../assess/index.ts';
 import type { Assessment } from '../assess/result.ts';
 import { verifyRestatePoint } from '../restore/index.ts';
 import { checkLifecycle, checkRestorable, findStoredProblems } from './backups.ts';
-import { clockChecks, type DoctorCheck } from './clocks.ts';
+import { clockChecks } from './clocks.ts';
 import { examineRestate } from './restate.ts';
+import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 /** `doctor`: checks whether a recovery could be run from this machine now. */
 export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
   const config = await app.anyConfig();
-  const checks = [
-    { check: `Configuration ${config.file}`, ...checkIdentity(config) },
-    await stateCheck(app, config),
-    ...(await checkCluster(app)),
-  ];
+  const checks = [checkIdentity(config), await stateCheck(app, config), ...(await checkCluster(app))];
   const ok = checks.every(({ state }) => state === 'ok');
   app.out.result({ ok, checks }, () => {
     const words = { ok: 'ok', warning: 'WARN', failed: 'FAILED' } as const;
@@ -47,15 +40,14 @@ export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
   return toExitCode(checks);
 };
 
-function checkIdentity(config: AnyConfig): Pick<DoctorCheck, 'state' | 'detail'> {
+function checkIdentity(config: AnyConfig): DoctorCheck {
+  const check = `Configuration ${config.file}`;
   const id = clusterIdIn(config);
   const { name } = config.cluster;
-  if (config.driver === 'native') return { state: 'ok', detail: `cluster ${name}, ${id}` };
-  if (id !== undefined) return { state: 'ok', detail: `Restate cluster ${name}, fingerprint ${id}` };
-  return {
-    state: 'warning',
-    detail: `Restate cluster ${name}, with no fingerprint configured: any cluster with this name is accepted`,
-  };
+  if (config.driver === 'native') return passed(check, `cluster ${name}, ${id}`);
+  if (id !== undefined) return passed(check, `Restate cluster ${name}, fingerprint ${id}`);
+  const risk = 'any cluster with this name is accepted';
+  return warned(check, `Restate cluster ${name}, with no fingerprint configured: ${risk}`);
 }
 
 async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
@@ -64,11 +56,7 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
     const checks =
       connection.engine === 'restate'
         ? await examineRestate({ ...connection, expected: connection.config.cluster })
-        : await examineCluster({
-            cluster: connection.cluster,
-            software: `vlog-dr ${app.version}`,
-            clocks: () => app.clocks(connection.config),
-          });
+        : await examineCluster(app, connection);
     // Skip the restore point if the repository check failed, so that the problem is reported only once.
     const isRead = checks.every(({ part, state }) => state !== 'failed' || part !== 'repository');
     const { repository } = connection.config;
@@ -78,14 +66,11 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
     return [
       ...checks,
       ...(await checkLifecycle(repository)),
-      ...(isPortError(restorable)
-        ? [{ check: 'Restorable backups', state: 'failed' as const, detail: restorable.message }]
-        : restorable),
+      ...(isPortError(restorable) ? [failed('Restorable backups', restorable.message)] : restorable),
       await checkRestorePoint(connection, now),
     ];
   } catch (error) {
-    if (!isPortError(error) && !(error instanceof DrError)) throw error;
-    return [{ check: 'Connection', state: 'failed', detail: error.message }];
+    return [failed('Connection', asFailure(error).message)];
   }
 }
 
@@ -98,13 +83,12 @@ async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<
     const runs = await app.runs(config).list();
     const open = openRuns(runs);
     const newest = open.at(-1);
-    if (newest === undefined)
-      return { check, state: 'ok', detail: `${runs.length} run${runs.length === 1 ? '' : 's'}` };
+    if (newest === undefined) return passed(check, plural(runs.length, 'run'));
     const detail = `${open.length} ${open.length === 1 ? 'run was' : 'runs were'} not finished; resume the newest with \`vlog-dr runs resume ${newest.runId}\``;
-    return { check, state: 'warning', detail };
+    return warned(check, detail);
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
-    return { check, state: 'failed', detail: error.message };
+    return failed(check, error.message);
   }
 }
 
@@ -123,26 +107,20 @@ function toExitCode(checks: readonly DoctorCheck[]): ExitCode {
   return checks.every(({ state }) => state === 'ok') ? EXIT.done : EXIT.attention;
 }
 
-interface DoctorRequest {
-  readonly cluster: Cluster;
-  /** This tool's name and version, in the format that servers report theirs. */
-  readonly software: string;
-  readonly clocks: () => Promise<readonly ClockReading[]>;
-}
-
 /** Checks whether a recovery could be run from this machine. It queries every component and makes no lasting change. */
-async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
-  const { cluster } = request;
+async function examineCluster(app: Cli & Endpoints, { cluster, config }: Connection): Promise<DoctorCheck[]> {
   const [servers, observed, repository, clocks] = await Promise.all([
     Promise.all(
       [...cluster.logServers.values()].map(async (server) => ({
         id: server.serverId,
-        check: await checkServer(request, server),
+        check: await checkServer(cluster, server, `vlog-dr ${app.version}`),
       })),
     ),
-    tryAssess(cluster),
+    // Reachability alone is not enough: a server may have missed a recovery, and a reachable MetaStore may have
+    // lost chains. Servers that belong to another cluster are reported individually, by `checkServer`.
+    assess(cluster).catch((error: unknown) => asFailure(error).message),
     checkRepository(cluster),
-    request.clocks(),
+    app.clocks(config),
   ]);
   return [
     ...servers.map(({ id, check }) => ({ ...withState(id, check, observed), part: 'server' as const })),
@@ -152,73 +130,36 @@ async function examineCluster(request: DoctorRequest): Promise<DoctorCheck[]> {
   ];
 }
 
-async function checkServer(request: DoctorRequest, server: LogServer): Promise<DoctorCheck> {
-  const { cluster, software } = request;
+const DISK = { none: 'its disk is full, so it rejects entries', little: 'its disk has little room left' };
+
+/** `software` is this tool's name and version, in the format that servers report theirs. */
+async function checkServer(cluster: Cluster, server: LogServer, software: string): Promise<DoctorCheck> {
   const ensemble = cluster.ensemble?.serverId === server.serverId ? cluster.ensemble : undefined;
   const check = ensemble ? `ZooKeeper ${server.serverId} at ${ensemble.url}` : `LogServer ${server.serverId}`;
   const status = await attempt(() => server.status());
-  if (isPortError(status)) return { check, state: 'failed', detail: status.message };
+  if (isPortError(status)) return failed(check, status.message);
   const place = cluster.locations.get(server.serverId);
-  const problem =
-    wrongServer(cluster, server.serverId, status) ??
-    misplaced(place, status.location) ??
-    filling(status) ??
-    outdated(software, status);
-  if (problem !== undefined) return { check, ...problem };
-  const generation = status.generation === undefined ? 'none' : describeGeneration(status.generation);
-  if (ensemble === undefined)
-    return { check, state: 'ok', detail: `generation ${generation}, ${status.software}` };
+  if (status.clusterId !== cluster.clusterId)
+    return failed(check, `it belongs to cluster ${status.clusterId}`);
+  if (status.serverId !== server.serverId) return failed(check, `its address belongs to ${status.serverId}`);
+  if (status.retired) return warned(check, 'its store is retired: remove it from the configuration');
+  if (status.generation === undefined)
+    return warned(check, `its store is new and empty: run \`vlog-dr admit ${server.serverId}\``);
+  if (place !== undefined && place !== status.location)
+    return warned(
+      check,
+      `it reports the location ${status.location}, but the configuration says ${place}, so copies would be spread incorrectly`,
+    );
+  if (status.room !== undefined)
+    return warned(check, `${DISK[status.room]} (to free space, see \`vlog-dr log trim --help\`)`);
+  if (status.software !== software)
+    return warned(check, `it runs ${status.software}, but this machine runs ${software}`);
+  const generation = describeGeneration(status.generation);
+  if (ensemble === undefined) return passed(check, `generation ${generation}, ${status.software}`);
   const members = await ensemble.members();
   const degraded = describeDegraded(members);
-  if (degraded !== undefined) return { check, state: 'warning', detail: degraded };
-  const size = members.length === 1 ? '1 member' : `${members.length} members`;
-  return { check, state: 'ok', detail: `generation ${generation}, ${size}` };
-}
-
-type Problem = Pick<DoctorCheck, 'state' | 'detail'>;
-
-function wrongServer(cluster: Cluster, serverId: ServerId, status: ServerStatus): Problem | undefined {
-  if (status.clusterId !== cluster.clusterId)
-    return { state: 'failed', detail: `it belongs to cluster ${status.clusterId}` };
-  if (status.serverId !== serverId)
-    return { state: 'failed', detail: `its address belongs to ${status.serverId}` };
-  if (status.retired)
-    return { state: 'warning', detail: 'its store is retired: remove it from the configuration' };
-  return status.generation === undefined
-    ? { state: 'warning', detail: `its store is new and empty: run \`vlog-dr admit ${serverId}\`` }
-    : undefined;
-}
-
-function misplaced(configured: Location | undefined, actual: Location): Problem | undefined {
-  if (configured === undefined || configured === actual) return undefined;
-  const detail = `it reports the location ${actual}, but the configuration says ${configured}, so copies would be spread incorrectly`;
-  return { state: 'warning', detail };
-}
-
-function filling({ room }: ServerStatus): Problem | undefined {
-  if (room === undefined) return undefined;
-  const detail =
-    room === 'none' ? 'its disk is full, so it rejects entries' : 'its disk has little room left';
-  return { state: 'warning', detail: `${detail} (to free space, see \`vlog-dr log trim --help\`)` };
-}
-
-function outdated(software: string, status: ServerStatus): Problem | undefined {
-  if (status.software === software) return undefined;
-  return { state: 'warning', detail: `it runs ${status.software}, but this machine runs ${software}` };
-}
-
-/**
- * Returns the assessment, or the reason why it failed. Reachability alone is not enough: a server may have missed a
- * recovery, and a reachable MetaStore may have lost chains.
- */
-async function tryAssess(cluster: Cluster): Promise<Assessment | string> {
-  try {
-    return await assess(cluster);
-  } catch (error) {
-    // Servers that belong to another cluster are reported individually, by `checkServer`.
-    if (error instanceof DrError || isPortError(error)) return error.message;
-    throw error;
-  }
+  if (degraded !== undefined) return warned(check, degraded);
+  return passed(check, `generation ${generation}, ${plural(members.length, 'member')}`);
 }
 
 function withState(serverId: ServerId, one: DoctorCheck, observed: Assessment | string): DoctorCheck {
@@ -231,29 +172,25 @@ function withState(serverId: ServerId, one: DoctorCheck, observed: Assessment | 
 
 function checkMetaStore({ metaStore }: Cluster, observed: Assessment | string): DoctorCheck {
   const check = `MetaStore ${metaStore.description.kind} at ${metaStore.description.endpoints.join(', ')}`;
-  if (typeof observed === 'string') return { check, state: 'failed', detail: observed };
+  if (typeof observed === 'string') return failed(check, observed);
   const wrong = observed.causes.find(({ code }) => /^(METASTORE|REGISTER)_/.test(code));
   if (wrong !== undefined)
     return { check, state: wrong.severity === 'critical' ? 'failed' : 'warning', detail: wrong.message };
   const logs = observed.logs.map(({ logId }) => logId);
-  return { check, state: 'ok', detail: logs.length === 0 ? 'no logs' : `holds ${logsText(logs)}` };
+  return passed(check, logs.length === 0 ? 'no logs' : `holds ${logsText(logs)}`);
 }
 
 async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
   if (snapshots === undefined) {
     const detail = 'none is configured, so a lost MetaStore can be rebuilt only from the loglets';
-    return { check: 'Repository', state: 'warning', detail };
+    return warned('Repository', detail);
   }
   const check = `Repository ${snapshots.repository.url}`;
   const probed = await attempt(() => snapshots.repository.probe());
-  if (isPortError(probed)) return { check, state: 'failed', detail: reasonOf(probed) };
+  if (isPortError(probed)) return failed(check, reasonOf(probed));
   const { problems } = probed;
-  if (problems.length > 0) return { check, state: 'failed', detail: problems.join(' ') };
-  return {
-    check,
-    state: 'ok',
-    detail: 'never overwrites an existing key; new objects can be read and listed at once',
-  };
+  if (problems.length > 0) return failed(check, problems.join(' '));
+  return passed(check, 'never overwrites an existing key; new objects can be read and listed at once');
 }
 
 /**
@@ -267,19 +204,15 @@ async function checkRestorePoint(connection: AnyConnection, now: number): Promis
     const made = `${point.name ?? point.id} from ${momentText(point.at)}`;
     const [problem] = problems;
     return problem === undefined
-      ? { check, state: 'ok', detail: `${made} could be restored today, checked at ${momentText(now)}` }
-      : { check, state: 'failed', detail: `${made} cannot be restored: ${problem}` };
+      ? passed(check, `${made} could be restored today, checked at ${momentText(now)}`)
+      : failed(check, `${made} cannot be restored: ${problem}`);
   } catch (error) {
-    if (!isPortError(error) && !(error instanceof DrError)) throw error;
+    if (!isFailure(error)) throw error;
     const isNone = error instanceof DrError && error.code === 'E_UNKNOWN_POINT';
     // Restore points are optional, so a cluster without one still counts as ready.
     return isNone
-      ? {
-          check,
-          state: 'ok',
-          detail: 'none; `vlog-dr restore-point create` records one consistent moment of all logs',
-        }
-      : { check, state: 'failed', detail: error.message };
+      ? passed(check, 'none; `vlog-dr restore-point create` records one consistent moment of all logs')
+      : failed(check, error.message);
   }
 }
 

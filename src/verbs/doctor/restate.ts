@@ -14,8 +14,8 @@ import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
 import { assertTakesChains } from '../../engines/restate/registers/extend.ts';
 import type { SetBackups } from '../../repository/restate/registerSets.ts';
 import type { Clock } from '../../system/ports.ts';
-import { clockChecks, type DoctorCheck, readNodeClocks } from './clocks.ts';
-import { checkNodeAccess } from './nodeAccess.ts';
+import { clockChecks, readNodeClocks } from './clocks.ts';
+import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 interface RestateDoctorRequest {
   readonly cluster: RestateCluster;
@@ -45,9 +45,7 @@ export async function examineRestate(request: RestateDoctorRequest): Promise<Doc
     await checkAdminApi(request),
     await checkStore(request),
     await checkBackups(request),
-    request.processControl.through
-      ? await checkNodeAccess(request.processControl)
-      : checkProcessControl(request),
+    await checkProcessControl(request),
   ];
 }
 
@@ -62,17 +60,16 @@ function checkSilent(
   const listed = observed.flatMap((observed) => cachedNodes(observed)?.nodes ?? []);
   const node = listed.find((one) => sameAddress(one.address, address));
   if (listed.length > 0 && node === undefined)
-    return {
+    return warned(
       check,
-      state: 'warning',
-      detail: `no node of the cluster advertises this address, and it does not answer (${reason})`,
-    };
+      `no node of the cluster advertises this address, and it does not answer (${reason})`,
+    );
   const sign = signs.find(({ nodeId }) => nodeId === node?.id);
-  const detail =
-    sign === undefined
-      ? reason
-      : `it is running (${describeSign(sign)}), but cannot be used from this machine: ${reason}`;
-  return { check, state: 'failed', detail };
+  if (sign === undefined) return failed(check, reason);
+  return failed(
+    check,
+    `it is running (${describeSign(sign)}), but cannot be used from this machine: ${reason}`,
+  );
 }
 
 function checkNode(
@@ -82,20 +79,14 @@ function checkNode(
 ): DoctorCheck {
   const check = `Node ${address}`;
   const { ident } = answer;
-  if (ident.clusterName !== expected.name)
-    return { check, state: 'failed', detail: `it belongs to cluster ${ident.clusterName}` };
-  if (ident.node === undefined)
-    return { check, state: 'warning', detail: `${ident.status}: it has not joined the cluster` };
+  if (ident.clusterName !== expected.name) return failed(check, `it belongs to cluster ${ident.clusterName}`);
+  if (ident.node === undefined) return warned(check, `${ident.status}: it has not joined the cluster`);
   const fingerprint = cachedNodes({ address, answer })?.fingerprint;
   if (fingerprint !== undefined && (expected.fingerprint ?? fingerprint) !== fingerprint)
-    return { check, state: 'failed', detail: `its cluster has a different fingerprint: ${fingerprint}` };
+    return failed(check, `its cluster has a different fingerprint: ${fingerprint}`);
   if (ident.isStorageFailed)
-    return {
-      check,
-      state: 'failed',
-      detail: 'its log-server has stopped storing records after a write error',
-    };
-  return { check, state: 'ok', detail: `N${ident.node.id}:${ident.node.generation}, ${ident.status}` };
+    return failed(check, 'its log-server has stopped storing records after a write error');
+  return passed(check, `N${ident.node.id}:${ident.node.generation}, ${ident.status}`);
 }
 
 /** The minor versions on which the recoveries are tested. */
@@ -108,7 +99,7 @@ function checkVersions(observed: readonly NodeEvidence[]): DoctorCheck[] {
   const untested = [...new Set(versions)].filter((version) => !TESTED_VERSIONS.test(version));
   if (untested.length === 0) return [];
   const detail = `vlog-dr is tested with Restate 1.6 to 1.8, not with ${untested.join(', ')}: run a drill on that version first`;
-  return [{ check: 'Restate version', state: 'warning', detail }];
+  return [warned('Restate version', detail)];
 }
 
 /** Recoveries and restore points call the partitions through the admin API. */
@@ -116,9 +107,9 @@ async function checkAdminApi({ cluster }: RestateDoctorRequest): Promise<DoctorC
   const check = 'Admin API';
   const admins = await cluster.admins();
   const usable = usableAdmins(admins);
-  if (usable.length > 0) return { check, state: 'ok', detail: usable.join(', ') };
+  if (usable.length > 0) return passed(check, usable.join(', '));
   const advice = admins.length > 0 ? '; map one of these addresses with `dial`' : '';
-  return { check, state: 'failed', detail: `${describeUnusable(admins)}${advice}` };
+  return failed(check, `${describeUnusable(admins)}${advice}`);
 }
 
 async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorCheck> {
@@ -127,66 +118,75 @@ async function checkStore({ cluster }: RestateDoctorRequest): Promise<DoctorChec
   try {
     const { health, members } = await registers.health();
     const down = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
-    if (health === 'lost') return { check, state: 'failed', detail: 'it has no working majority' };
+    if (health === 'lost') return failed(check, 'it has no working majority');
     const [filling] = fillingFound({ kind: registers.description.kind, members });
-    if (filling !== undefined) return { check, state: 'warning', detail: filling.message };
+    if (filling !== undefined) return warned(check, filling.message);
     const nonVoters = describeNonVoters({ kind: registers.description.kind, members });
     if (health === 'degraded' && down.length === 0 && nonVoters !== undefined)
-      return { check, state: 'warning', detail: nonVoters };
-    if (health === 'degraded')
-      return { check, state: 'warning', detail: `some members are unhealthy: ${down.join(', ')}` };
+      return warned(check, nonVoters);
+    if (health === 'degraded') return warned(check, `some members are unhealthy: ${down.join(', ')}`);
     await assertTakesChains(cluster);
-    return { check, state: 'ok', detail: `accepts writes, ${members.length} members` };
+    return passed(check, `accepts writes, ${members.length} members`);
   } catch (error) {
     if (!isPortError(error)) throw error;
-    return { check, state: 'failed', detail: error.message };
+    return failed(check, error.message);
   }
 }
 
 async function checkBackups({ backups, expected }: RestateDoctorRequest): Promise<DoctorCheck> {
   const check = 'Backups';
   if (backups === undefined)
-    return {
+    return warned(
       check,
-      state: 'warning',
-      detail: `no repository is configured: ${SCHEMA} (your deployments) cannot be recovered without one`,
-    };
+      `no repository is configured: ${SCHEMA} (your deployments) cannot be recovered without one`,
+    );
   try {
     const guarantees = await backups.repository.probe();
     const [problem] = guarantees.problems;
-    if (problem !== undefined) return { check, state: 'warning', detail: problem };
+    if (problem !== undefined) return warned(check, problem);
     const fingerprint = expected.fingerprint ?? (await backups.clusters())[0];
     const refs = fingerprint === undefined ? [] : await backups.list(fingerprint);
     const newest = refs.at(-1);
     if (newest === undefined)
-      return {
-        check,
-        state: 'warning',
-        detail: `${backups.repository.url} holds no backup: run \`vlog-dr backup --follow\``,
-      };
-    return {
+      return warned(check, `${backups.repository.url} holds no backup: run \`vlog-dr backup --follow\``);
+    return passed(
       check,
-      state: 'ok',
-      detail: `${refs.length} in ${backups.repository.url}, the newest from ${momentText(newest.takenAt)}`,
-    };
+      `${refs.length} in ${backups.repository.url}, the newest from ${momentText(newest.takenAt)}`,
+    );
   } catch (error) {
     if (!isPortError(error)) throw error;
-    return { check, state: 'failed', detail: error.message };
+    return failed(check, error.message);
   }
 }
 
 /** Reports who would stop and start the nodes if a recovery required it: this tool or the operator. */
-function checkProcessControl({ processControl, cluster }: RestateDoctorRequest): DoctorCheck {
+async function checkProcessControl({ processControl, cluster }: RestateDoctorRequest): Promise<DoctorCheck> {
   const check = 'Stopping and starting nodes';
+  if (processControl.through) return await checkNodeAccess(check, processControl);
   if (processControl.controlledBy === 'tool')
-    return { check, state: 'ok', detail: 'automatic, because all nodes run on this machine' };
+    return passed(check, 'automatic, because all nodes run on this machine');
   const known = processControl.locations.filter(({ dataDir }) => dataDir !== undefined).length;
   if (detectStoreKind(cluster.registers) !== 'builtin' || known === processControl.locations.length)
-    return { check, state: 'ok', detail: 'manual; plans print the commands for each host' };
-  return {
+    return passed(check, 'manual; plans print the commands for each host');
+  return warned(
     check,
-    state: 'warning',
-    detail:
-      'manual; add `nodes` with `dataDir` to the configuration, so that plans can print the exact commands',
-  };
+    'manual; add `nodes` with `dataDir` to the configuration, so that plans can print the exact commands',
+  );
+}
+
+/** Logs in to every node as a recovery would, and checks its process and its directory. Changes nothing. */
+async function checkNodeAccess(check: string, control: NodeControl): Promise<DoctorCheck> {
+  const { locations, through } = control;
+  if (locations.length === 0)
+    return failed(check, 'the configuration lists no `nodes`, so none can be stopped');
+  const found = await Promise.all(
+    locations.map(async (node) => {
+      const obstacle = await control.findObstacle?.(node);
+      return obstacle === undefined ? [] : [`${node.name} (${obstacle})`];
+    }),
+  );
+  const obstacles = found.flat();
+  return obstacles.length === 0
+    ? passed(check, `vlog-dr controls all nodes through ${through}`)
+    : failed(check, `cannot control ${obstacles.join(', ')} through ${through}`);
 }

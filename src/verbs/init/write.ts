@@ -1,3 +1,4 @@
+import { z } from 'zod';
 import type { Cli, Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { AnyConfig } from '../../config/config.ts';
@@ -60,3 +61,9 @@ export async function writeConfig(
   await app.writeNewText(file, completeConfig(app, options, draft).text);
   return file;
 }
+
+export const initResultSchema = z.object({
+  file: z.string(),
+  cluster: z.object({ id: z.string(), name: z.string() }),
+  logServers: z.array(z.object({ id: z.string(), url: z.string(), location: z.string() })),
+});
