@@ -4,6 +4,7 @@ import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts
 import { ENVIRONMENT } from './config/config.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { logId } from './core/ids.ts';
+import { listOf } from './core/text.ts';
 import { formatId } from './engines/backups.ts';
 import { loadPlaybooks } from './guide/library.ts';
 import { SCENARIOS } from './lab/drill/scenarios.ts';
@@ -44,8 +45,7 @@ function completions(commands: readonly CommandSpec[]): Completions {
   for (const spec of commands) {
     const { path, options } = spec;
     const [group = '', verb] = path.split(' ');
-    if (verb === undefined) groups[group] ??= [];
-    else groups[group] = [...(groups[group] ?? []), verb];
+    groups[group] = listOf(...(groups[group] ?? []), verb);
     flags[path] = [...(options ?? []).map(([text]) => longFlag(text)), ...globals];
     const kind = kindOfArguments(spec);
     if (kind !== undefined) kinds[path] = kind;

@@ -133,7 +133,7 @@ export interface Files {
   readText(file: string): Promise<string>;
   /** Creates the file; never overwrites one. */
   writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
-  /** Writes a file that only the caller uses. Creates its directory and overwrites any existing file. */
+  /** Atomically and durably replaces a file that only the caller uses, and creates its directory. Throws `E_DISK`. */
   writeLines(file: string, lines: AsyncIterable<string>): Promise<void>;
 }
 

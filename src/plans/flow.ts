@@ -14,8 +14,8 @@ import { pasteable, sameCommand } from '../cli/typed.ts';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { consentArgs, consentFlags, nextCommand, shellText } from '../core/commandLine.ts';
 import { type ConsentFlag, missingFlags } from '../core/consent.ts';
-import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { type DrError, refusal } from '../core/errors.ts';
+import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
+import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type Advice, adviceText } from '../core/text.ts';
 import { type AnyConnection, type RestateConnection, restateDeps } from '../engines/connection.ts';
@@ -26,6 +26,7 @@ import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { RegisterKeep } from '../engines/restate/cluster.ts';
 import type { RestateContext } from '../engines/restate/observe/observe.ts';
 import type { MetaStore } from '../log/metaStore.ts';
+import type { LogArchive } from '../repository/native/data/logArchive.ts';
 import { isPassedStep, upgradeStepResult } from './earlierPlans.ts';
 import { openEvidence } from './evidence.ts';
 import { planFileText, type SavedPlan } from './file.ts';
@@ -47,7 +48,7 @@ interface PlanDeps {
   readonly into: MetaStore;
   readonly extra: ExtraEvidence;
   readonly journal: Journal;
-  readonly writeLines: WriteLines;
+  readonly writeLines: Files['writeLines'];
   /** Controls the processes of the MetaStore's members. It is opened on demand. */
   readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
 }
@@ -104,7 +105,7 @@ export interface PlanKind<P extends Plan> {
 /** Throws if the plan's decision is `refuse`. The error lists the plan's problems and its missing consents. */
 export function refuseByDecision(
   plan: Decision,
-  code: ConstructorParameters<typeof DrError>[0] = 'E_CONSENT_MISSING',
+  code: ErrorCode = 'E_CONSENT_MISSING',
   hintFor = (missing: readonly ConsentFlag[]) =>
     `Fix the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
 ): void {
@@ -122,6 +123,12 @@ export function nextByDecision({ decision, needs = [], given = [] }: Plan, typed
   if (decision === 'nothing to do') return undefined;
   const consents = consentArgs(missingFlags({ needs, given }));
   return decision === 'apply' || consents.length > 0 ? sameCommand(typed, ...consents, '--apply') : undefined;
+}
+
+/** The archive that a plan needs. The plan may have been made with another configuration. */
+export function requireArchive({ archive }: Cluster): LogArchive {
+  if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
+  return archive;
 }
 
 export function exitByDecision(plan: Plan): ExitCode {
@@ -179,23 +186,21 @@ export async function applyPlan<P extends Plan>(
   const sentence =
     plan.actions.length === 1 ? 'The step above will run.' : 'The steps above will run in order.';
   const consent = await confirmApply(app, connection.config.cluster, sentence);
-  if (begun === undefined) return print(app, await runPlan(app, connection, { ...saved, consent }, kind));
-  app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
-  const run = await app.runs(connection.config).resume(begun);
-  return print(app, await carryOut(app, connection, { saved, kind, run, isResumed: true }));
+  if (begun !== undefined)
+    app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
+  return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind));
 }
 
 /** Resumes a run that was killed or stopped. The operator already consented when the run started. */
 export async function resumeRun<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { saved, runId }: { readonly saved: SavedPlan<P>; readonly runId: string },
+  saved: SavedPlan<P> & { readonly begun: string },
   kind: PlanKind<P>,
 ): Promise<ExitCode> {
   showPlan(app, connection, saved, kind);
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
-  const run = await app.runs(connection.config).resume(runId);
-  return print(app, await carryOut(app, connection, { saved, kind, run, isResumed: true }));
+  return print(app, await runPlan(app, connection, saved, kind));
 }
 
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
@@ -209,37 +214,26 @@ function print(app: PlanApp, { document, text, next, exit }: Done): ExitCode {
   return exit;
 }
 
-/** Applies a plan that the operator has consented to, with a new journal. */
+/** Applies a plan that the operator has consented to. It continues the run `begun`, or starts a new one. */
 export async function runPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { consent, ...saved }: SavedPlan<P> & Pick<RunHead, 'consent'>,
+  { consent, begun, ...saved }: SavedPlan<P> & Pick<RunHead, 'consent'> & { begun?: string | undefined },
   kind: PlanKind<P>,
 ): Promise<Done> {
   const runs = app.runs(connection.config);
   const { plan } = saved;
   const head = { command: plan.command ?? plan.kind, cluster: plan.cluster, ...(consent && { consent }) };
-  const run = await runs.open(head, planFileText(saved));
-  return carryOut(app, connection, { saved, kind, run });
-}
-
-async function carryOut<P extends Plan>(
-  app: PlanApp,
-  connection: AnyConnection,
-  { saved, kind, run, isResumed }: { saved: SavedPlan<P>; kind: PlanKind<P>; run: OpenRun; isResumed?: true },
-): Promise<Done> {
+  const run = await (begun === undefined ? runs.open(head, planFileText(saved)) : runs.resume(begun));
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
-  const finish = () => {
-    finished ??= run.finish(outcome);
-    return finished;
-  };
+  const finish = () => (finished ??= run.finish(outcome));
   // Register this before any step runs, so that an interrupt also ends the run in the journal and releases the lock.
   app.defer(finish);
   let applied: Applied;
   let earlier: readonly StepReport[] = [];
   try {
-    if (isResumed) earlier = listSteps((await app.runs(connection.config).show(run.runId)).records);
+    if (begun !== undefined) earlier = listSteps((await runs.show(begun)).records);
     applied = await kind.apply(saved.plan, await openDeps(app, connection, { saved, run }));
     outcome = 'done';
   } catch (error) {
@@ -345,6 +339,3 @@ function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void 
     message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
   });
 }
-
-/** Writes a file atomically and durably, replacing any file that this run wrote there before. Throws `E_DISK`. */
-export type WriteLines = (file: string, lines: AsyncIterable<string>) => Promise<void>;

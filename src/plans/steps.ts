@@ -113,6 +113,13 @@ export async function runProcedure<Context extends Journaled, Result>(
   return await result(context);
 }
 
+/** Builds the function that runs the steps of the plan in its context. */
+export function applier<P, Context extends Journaled & { readonly plan: P }, Result>(
+  listSteps: (plan: P) => Procedure<Context, Result>,
+): (context: Context) => Promise<Result> {
+  return (context) => runProcedure(listSteps(context.plan), context);
+}
+
 export async function runSteps<Context extends Journaled>(
   steps: Steps<Context>,
   context: Context,

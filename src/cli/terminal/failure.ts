@@ -70,12 +70,7 @@ export function toDrError(error: unknown): DrError {
 export function withHelpHint(command: string, error: DrError): DrError {
   if (error.code !== 'E_USAGE') return error;
   const { message, hint, context } = error;
-  return new DrError('E_USAGE', {
-    message,
-    hint: hint.replace(' COMMAND', command),
-    context,
-    cause: error,
-  });
+  return new DrError('E_USAGE', { message, hint: hint.replace(' COMMAND', command), context, cause: error });
 }
 
 /**
@@ -131,14 +126,9 @@ const UNAVAILABLE = {
 } as const satisfies Record<Part, ErrorCode>;
 
 function describeEffect({ failure }: PortError): string {
-  switch (failure) {
-    case 'outcomeUnknown':
-      return 'The last step may or may not have taken effect; all earlier steps did.';
-    case 'corrupt':
-      return 'The damaged data was not used.';
-    default:
-      return 'That request had no effect.';
-  }
+  if (failure === 'outcomeUnknown')
+    return 'The last step may or may not have taken effect; all earlier steps did.';
+  return failure === 'corrupt' ? 'The damaged data was not used.' : 'That request had no effect.';
 }
 
 function fromSystem(reason: string, cause: unknown): DrError {

@@ -111,23 +111,9 @@ function broken(line: string, columns: number): string[] {
   return wrapped(line.slice(label.length).split(OUTSIDE_COMMANDS), { label, width: columns });
 }
 
-const NO_LINES = {
-  top: '',
-  'top-mid': '',
-  'top-left': '',
-  'top-right': '',
-  bottom: '',
-  'bottom-mid': '',
-  'bottom-left': '',
-  'bottom-right': '',
-  left: '',
-  'left-mid': '',
-  mid: '',
-  'mid-mid': '',
-  right: '',
-  'right-mid': '',
-  middle: '  ',
-} as const;
+const EDGES = ['top', 'bottom'].flatMap((edge) => [edge, `${edge}-mid`, `${edge}-left`, `${edge}-right`]);
+const RULES = ['left', 'mid', 'right'].flatMap((rule) => [rule, `${rule}-mid`]);
+const NO_LINES = { ...Object.fromEntries([...EDGES, ...RULES].map((name) => [name, ''])), middle: '  ' };
 
 /**
  * Formats a table without borders, so that it can be copied into a ticket. On a terminal, the widest column is wrapped

@@ -90,12 +90,8 @@ export async function checkRecords(directory: string): Promise<CheckedRecord[]> 
     const problems =
       manifest === undefined ? await checkPlain(path) : await checkManifest(path, manifest, previous);
     if (!result.ok) problems.push('Its result cannot be read.');
-    checked.push({
-      record,
-      problems,
-      hasManifest: manifest !== undefined,
-      ...(result.ok && { result: result.value }),
-    });
+    const hasManifest = manifest !== undefined;
+    checked.push({ record, problems, hasManifest, ...(result.ok && { result: result.value }) });
     if (manifest !== undefined) previous = { record, digest: sha256(manifest) };
   }
   return checked;

@@ -1,11 +1,5 @@
-interface Spread {
-  readonly least: number;
-  readonly median: number;
-  readonly most: number;
-}
-
 /** Returns `null` if no run measured the value. */
-export function computeSpread(values: readonly (number | null)[]): Spread | null {
+export function computeSpread(values: readonly (number | null)[]) {
   const sorted = values.filter((value) => value !== null).sort((a, b) => a - b);
   const [least] = sorted;
   const most = sorted.at(-1);

@@ -8,7 +8,7 @@ import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { Verification, VerifyProblem } from '../../verbs/verify/result.ts';
-import { type Captured, capture, type Wrapper } from '../wrapper.ts';
+import { capture, type Wrapper } from '../wrapper.ts';
 
 const LOGS_AT_A_TIME = 16;
 
@@ -25,7 +25,7 @@ export const withVerifyFields: Wrapper<'verify'> = (current) => async (app, args
   // The registers are read first, because `--probe` adds segments that were not checked.
   const { set } = await readRegisters(cluster);
   const shared = { ...app, connectAny: async () => connection };
-  const { exit, document, text, next }: Captured<Verification> = await capture(
+  const { exit, document, text, next } = await capture<Verification, 'verify'>(
     current,
     shared,
     args,

@@ -1,8 +1,10 @@
 import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { PlacedMember } from '../../core/placement/members.ts';
 import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
+import { listOf } from '../../core/text.ts';
 import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin.ts';
 import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
@@ -64,14 +66,7 @@ export function placedMember({ name: id, location }: MemberConfig): PlacedMember
 }
 
 function toMemberConfig({ name, clientUrl, peerUrl, dataDir, location, tls }: MemberStatus): MemberConfig {
-  return memberConfigSchema.parse({
-    name,
-    clientUrl,
-    peerUrl,
-    ...(dataDir !== undefined && { dataDir }),
-    ...(location !== undefined && { location }),
-    ...(tls !== undefined && { tls }),
-  });
+  return memberConfigSchema.parse({ name, clientUrl, peerUrl, ...omitUndefined({ dataDir, location, tls }) });
 }
 
 export function describeMember(member: MemberStatus, serving: readonly MemberStatus[]): PlannedMember {
@@ -81,12 +76,7 @@ export function describeMember(member: MemberStatus, serving: readonly MemberSta
     ...toMemberConfig(member),
     state,
     old: current !== undefined && clusterId !== undefined && clusterId !== current,
-    ...(clusterId !== undefined && { clusterId }),
-    ...(memberId !== undefined && { memberId }),
-    ...(revision !== undefined && { revision }),
-    ...(ended !== undefined && { ended }),
-    ...(isVoter !== undefined && { isVoter }),
-    ...(detail !== undefined && { detail }),
+    ...omitUndefined({ clusterId, memberId, revision, ended, isVoter, detail }),
     ...(peers.length > 0 && { peers }),
   };
 }
@@ -100,8 +90,7 @@ export function describeSurvivor<Registers>(
   return {
     origin,
     name,
-    ...(contents !== undefined && { engine: contents.engine }),
-    ...(contents?.revision !== undefined && { revision: contents.revision }),
+    ...omitUndefined({ engine: contents?.engine, revision: contents?.revision }),
     otherKeys: contents?.otherKeys ?? 0,
     registers,
     chosen,
@@ -111,20 +100,16 @@ export function describeSurvivor<Registers>(
 
 /** Returns the problems that the operator should know about before confirming. */
 export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag[]): string[] {
-  return [
-    ...(hasConsent(given, 'old-metastore-destroyed') ? [] : livingMajority(made)),
+  const chosen = made.survivors.find((one) => one.chosen && one.otherKeys > 0);
+  return listOf(
+    !hasConsent(given, 'old-metastore-destroyed') && describeLivingMajority(made),
     // An unusable survivor may hold data that exists nowhere else.
     ...made.survivors.flatMap(({ name, engine, problems }) =>
       engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
     ),
-    ...made.survivors.flatMap(({ name, chosen, otherKeys }) =>
-      chosen && otherKeys > 0
-        ? [
-            `${otherKeys} keys of other applications in this ${metaStoreTraits(made.engine).noun} are restored as ${name} had them. Later writes to these keys through the lost members cannot be recovered.`,
-          ]
-        : [],
-    ),
-  ];
+    chosen &&
+      `${chosen.otherKeys} keys of other applications in this ${metaStoreTraits(made.engine).noun} are restored as ${chosen.name} had them. Later writes to these keys through the lost members cannot be recovered.`,
+  );
 }
 
 /**
@@ -132,10 +117,7 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
  * machine, or reachable without a leader and able to elect one. A reachable minority proves nothing, because it may be
  * the side that is cut off.
  */
-export function mayServeElsewhere({
-  members,
-  start,
-}: Pick<NewMetaStore, 'members' | 'start'>): readonly Voter[] {
+export function mayServeElsewhere({ members, start }: Pick<NewMetaStore, 'members' | 'start'>): Voter[] {
   if (start === 'running') return [];
   const voters = listVoters(members.filter(({ isVoter }) => isVoter !== false));
   const silent = voters.filter(({ state, ended }) => state === 'silent' && ended !== true);
@@ -160,15 +142,11 @@ function listVoters(members: readonly PlannedMember[]): readonly Voter[] {
   ];
 }
 
-function livingMajority(made: NewMetaStore): string[] {
+function describeLivingMajority(made: NewMetaStore): string | undefined {
   const living = mayServeElsewhere(made);
-  if (living.length === 0) return [];
+  if (living.length === 0) return undefined;
   const names = living.map(({ name }) => name).join(', ');
   if (living.every(({ state }) => state === 'alone'))
-    return [
-      `${names} are reachable and form a majority, but have no leader. They may elect one at any moment, in which case nothing is lost. Check whether they can reach each other. Only if they cannot be repaired, stop their processes, and confirm that with --old-metastore-destroyed; --yes is not enough.`,
-    ];
-  return [
-    `${names} are unreachable from this machine, and form a majority. They may still be running and serving other clients, which would continue to use the old registers. Check from another machine, stop or isolate their processes, and then confirm that with --old-metastore-destroyed; --yes is not enough.`,
-  ];
+    return `${names} are reachable and form a majority, but have no leader. They may elect one at any moment, in which case nothing is lost. Check whether they can reach each other. Only if they cannot be repaired, stop their processes, and confirm that with --old-metastore-destroyed; --yes is not enough.`;
+  return `${names} are unreachable from this machine, and form a majority. They may still be running and serving other clients, which would continue to use the old registers. Check from another machine, stop or isolate their processes, and then confirm that with --old-metastore-destroyed; --yes is not enough.`;
 }

@@ -110,8 +110,49 @@ interface JournalDeps {
 }
 
 /** A journal over any sink. */
-export function createJournal(deps: JournalDeps): Journal {
-  return new RecordedJournal(deps);
+export function createJournal({ runId, sink, clock, earlier = [] }: JournalDeps): Journal {
+  const finished = new Map(earlier.filter((one) => one.type === 'done').map((one) => [one.step, one]));
+  const reports = new Map<string, StepReport>();
+
+  const record = async <T>(step: string, run: () => Promise<T>): Promise<T> => {
+    const startedAt = clock.now();
+    reports.set(step, { step, outcome: 'unfinished', startedAt });
+    await sink.append({ type: 'begin', step, at: startedAt });
+    try {
+      const value = await run();
+      const at = clock.now();
+      const result = value !== undefined && { result: JSON.parse(toJson(value)) as unknown };
+      await sink.append({ type: 'done', step, at, ...result });
+      reports.set(step, { step, outcome: 'done', startedAt, finishedAt: at });
+      return value;
+    } catch (error) {
+      const at = clock.now();
+      const message = messageOf(error);
+      reports.set(step, { step, outcome: 'failed', startedAt, finishedAt: at, message });
+      const code = error instanceof DrError && { code: error.code };
+      // Report the step's own error, even if the journal can no longer be written.
+      await sink.append({ type: 'failed', step, at, ...code, message }).catch(() => undefined);
+      throw error;
+    }
+  };
+
+  const runOnce = async <T>(step: string, run: () => Promise<T>, decode?: (stored: unknown) => T) => {
+    if (reports.has(step)) throw new Error(`step ${step} is listed twice`);
+    const before = finished.get(step);
+    if (before === undefined) return await record(step, run);
+    reports.set(step, { step, outcome: 'done', startedAt: before.at, finishedAt: before.at, skipped: true });
+    try {
+      return decode?.(before.result) as T;
+    } catch (cause) {
+      throw new DrError('E_BAD_JOURNAL', {
+        message: `The journal of run ${runId} holds an unreadable result for step "${step}". That step was completed; nothing further was done.`,
+        context: { runId, step },
+        cause,
+      });
+    }
+  };
+
+  return { runId, step: runOnce, report: () => [...reports.values()] };
 }
 
 /** Keeps the records in memory: for simulation, and to resume from in a test. */
@@ -128,73 +169,4 @@ export function memoryJournal(deps: Omit<JournalDeps, 'sink'>): {
     },
   };
   return { journal: createJournal({ ...deps, sink }), records };
-}
-
-type Finished = Extract<JournalRecord, { type: 'done' }>;
-
-class RecordedJournal implements Journal {
-  readonly runId: string;
-  readonly #sink: JournalSink;
-  readonly #clock: Clock;
-  readonly #finished: ReadonlyMap<string, Finished>;
-  readonly #reports = new Map<string, StepReport>();
-
-  constructor({ runId, sink, clock, earlier = [] }: JournalDeps) {
-    this.runId = runId;
-    this.#sink = sink;
-    this.#clock = clock;
-    this.#finished = new Map(earlier.filter((one) => one.type === 'done').map((one) => [one.step, one]));
-  }
-
-  async step<T>(name: string, run: () => Promise<T>, decode?: (stored: unknown) => T): Promise<T> {
-    if (this.#reports.has(name)) throw new Error(`step ${name} is listed twice`);
-    const before = this.#finished.get(name);
-    if (before !== undefined) return this.#skip(before, decode);
-    const startedAt = this.#clock.now();
-    this.#reports.set(name, { step: name, outcome: 'unfinished', startedAt });
-    await this.#sink.append({ type: 'begin', step: name, at: startedAt });
-    try {
-      const value = await run();
-      const finishedAt = this.#clock.now();
-      await this.#sink.append({ type: 'done', step: name, at: finishedAt, ...toResult(value) });
-      this.#reports.set(name, { step: name, outcome: 'done', startedAt, finishedAt });
-      return value;
-    } catch (error) {
-      await this.#failed(name, startedAt, error);
-      throw error;
-    }
-  }
-
-  report(): readonly StepReport[] {
-    return [...this.#reports.values()];
-  }
-
-  #skip<T>({ step: name, at, result }: Finished, decode?: (stored: unknown) => T): T {
-    this.#reports.set(name, { step: name, outcome: 'done', startedAt: at, finishedAt: at, skipped: true });
-    if (decode === undefined) return undefined as T;
-    try {
-      return decode(result);
-    } catch (cause) {
-      throw new DrError('E_BAD_JOURNAL', {
-        message: `The journal of run ${this.runId} holds an unreadable result for step "${name}". That step was completed; nothing further was done.`,
-        context: { runId: this.runId, step: name },
-        cause,
-      });
-    }
-  }
-
-  async #failed(name: string, startedAt: number, error: unknown): Promise<void> {
-    const finishedAt = this.#clock.now();
-    const message = messageOf(error);
-    this.#reports.set(name, { step: name, outcome: 'failed', startedAt, finishedAt, message });
-    const code = error instanceof DrError ? { code: error.code } : {};
-    // Report the step's own error, even if the journal can no longer be written.
-    await this.#sink
-      .append({ type: 'failed', step: name, at: finishedAt, ...code, message })
-      .catch(() => undefined);
-  }
-}
-
-function toResult(value: unknown): { result?: unknown } {
-  return value === undefined ? {} : { result: JSON.parse(toJson(value)) as unknown };
 }

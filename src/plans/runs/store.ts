@@ -105,22 +105,17 @@ function badJournal(runId: string, what: string): DrError {
 
 /** Summarizes a run. `isAlive` says whether the process that holds its lock is still running. */
 export function summarize(records: readonly JournalRecord[], head: RunHead, isAlive: boolean): RunSummary {
-  const begun = new Set<string>();
-  const done = new Set<string>();
-  let end: RunSummary['state'] | undefined;
-  for (const record of records) {
-    if (record.type === 'begin') begun.add(record.step);
-    if (record.type === 'done') done.add(record.step);
-    if (record.type === 'end') end = record.outcome;
-    if (record.type === 'resumed') end = undefined;
-  }
+  const count = (type: 'begin' | 'done') =>
+    new Set(records.flatMap((record) => (record.type === type ? record.step : []))).size;
+  const last = records.findLast(({ type }) => type === 'end' || type === 'resumed');
+  const end = last?.type === 'end' ? last.outcome : undefined;
   return {
     runId: head.runId,
     command: head.command,
     startedAt: head.at,
     state: end ?? (isAlive ? 'running' : 'killed'),
-    stepsDone: done.size,
-    stepsBegun: begun.size,
+    stepsDone: count('done'),
+    stepsBegun: count('begin'),
   };
 }
 
@@ -128,19 +123,12 @@ export function summarize(records: readonly JournalRecord[], head: RunHead, isAl
 export function listSteps(records: readonly JournalRecord[]): StepReport[] {
   const steps = new Map<string, StepReport>();
   for (const record of records) {
-    if (record.type === 'begin') {
-      steps.set(record.step, { step: record.step, outcome: 'unfinished', startedAt: record.at });
-    } else if (record.type === 'done' || record.type === 'failed') {
-      const startedAt = steps.get(record.step)?.startedAt ?? record.at;
-      const message = record.type === 'failed' ? { message: record.message } : {};
-      steps.set(record.step, {
-        step: record.step,
-        outcome: record.type,
-        startedAt,
-        finishedAt: record.at,
-        ...message,
-      });
-    }
+    if (!('step' in record)) continue;
+    const { step, type, at } = record;
+    const startedAt = steps.get(step)?.startedAt ?? at;
+    const message = type === 'failed' && { message: record.message };
+    if (type === 'begin') steps.set(step, { step, outcome: 'unfinished', startedAt: at });
+    else steps.set(step, { step, outcome: type, startedAt, finishedAt: at, ...message });
   }
   return [...steps.values()];
 }

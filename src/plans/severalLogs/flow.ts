@@ -5,13 +5,14 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isFailure } from '../../core/errors.ts';
 import { commandFor, verbFor } from '../../core/findings/causes.ts';
 import { severityOf } from '../../core/findings/findings.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
+import type { LogId } from '../../core/ids.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
 import type { Connection } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { judge } from '../../engines/native/clusterState.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { withMethods } from '../../system/ports.ts';
 import { type Applying, finishPlan, type PlanApp, type PlanKind, refuseByDecision } from '../flow.ts';
 import { type Draft, hasWork } from '../plan.ts';
 import { listChanges } from '../runs/effect.ts';
@@ -61,9 +62,9 @@ export async function planForLogs<P extends LogPlan>(
   const [only] = named;
   if (only !== undefined && named.length === 1)
     return finishPlan(app, connection, { plan: await planOne(cluster, only, named), kind }, options);
-  const seen = { ...cluster, logServers: askedOnce(cluster.logServers) };
+  const logServers = new Map([...cluster.logServers].map(([id, server]) => [id, askedOnce(server)]));
   const logs = named.length > 0 ? named : await logsThatNeed(cluster, command, isAsRequested);
-  const planned = await planEach(logs, (log) => planOne(seen, log, logs));
+  const planned = await planEach(logs, (log) => planOne({ ...cluster, logServers }, log, logs));
   const plan = planSeveral({ cluster: { id: cluster.clusterId, name: cluster.name }, command, ...planned });
   return finishPlan(app, connection, { plan, kind: severalLogsKind(kind) }, options);
 }
@@ -96,31 +97,13 @@ export async function planEach<P extends LogPlan>(
 }
 
 /**
- * Wraps the servers so that each is asked for its status only once while many logs are planned. An unreachable server
+ * Wraps a server so that it is asked for its status only once while many logs are planned. An unreachable server
  * then costs only one timeout, and no server is flooded until it looks unreachable.
  */
-function askedOnce(servers: ReadonlyMap<ServerId, LogServer>): ReadonlyMap<ServerId, LogServer> {
-  return new Map([...servers].map(([id, server]) => [id, remembered(server)]));
-}
-
-function remembered(server: LogServer): LogServer {
-  let status: Promise<ServerStatus> | undefined;
-  const ask = () => {
-    status ??= server.status();
-    return status;
-  };
-  return new Proxy(server, {
-    get: (target, name) => {
-      if (name === 'status') return ask;
-      if (name === 'states')
-        return async (...args: Parameters<LogServer['states']>) => {
-          await ask();
-          return target.states(...args);
-        };
-      const member: unknown = Reflect.get(target, name);
-      return typeof member === 'function' ? member.bind(target) : member;
-    },
-  });
+function askedOnce(server: LogServer): LogServer {
+  let asked: Promise<ServerStatus> | undefined;
+  const status = () => (asked ??= server.status());
+  return withMethods(server, { status, states: (...args) => status().then(() => server.states(...args)) });
 }
 
 /**

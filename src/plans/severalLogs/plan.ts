@@ -40,12 +40,8 @@ type SeveralLogsInput<P extends LogPlan> = Pick<SeveralLogsPlan<P>, 'cluster' | 
  * Combines the plans of several logs. A log that cannot be handled now is left unchanged and does not block the others.
  * The same holds for a log that lacks a consent, and the plan names that consent. This function is pure.
  */
-export function planSeveral<P extends LogPlan>({
-  cluster,
-  command,
-  logs,
-  unplanned = [],
-}: SeveralLogsInput<P>): SeveralLogsPlan<P> {
+export function planSeveral<P extends LogPlan>(input: SeveralLogsInput<P>): SeveralLogsPlan<P> {
+  const { cluster, command, logs, unplanned = [] } = input;
   const union = <T>(pick: (plan: P) => readonly T[]) => [...new Set(logs.flatMap(pick))];
   const has = (decision: SeveralLogsPlan['decision']) => logs.some((plan) => plan.decision === decision);
   const isRefused = has('refuse') || unplanned.length > 0;

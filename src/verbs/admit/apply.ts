@@ -7,7 +7,7 @@ import { listOf } from '../../core/text.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { checkStep, type Procedure, planner, runProcedure } from '../../plans/steps.ts';
+import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import { observeAdmit } from './observe.ts';
 import { type AdmitPlan, draftAdmit } from './plan.ts';
@@ -27,9 +27,7 @@ function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedur
   };
 }
 
-export function applyAdmit(input: Applying<AdmitPlan>): Promise<void> {
-  return runProcedure(admitSteps(input.plan), input);
-}
+export const applyAdmit = applier(admitSteps);
 
 async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
   const now = draftAdmit(await observeAdmit(cluster, plan.server));

@@ -8,7 +8,7 @@ import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { sealOn } from '../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
+import { applier, type Procedure, planner, stepResult } from '../../plans/steps.ts';
 import {
   draftFence,
   type FencePlan,
@@ -23,11 +23,8 @@ import {
  * Fencing is the first step. After it, the old control plane cannot change anything on the fenced servers, so later
  * observations of them remain valid.
  */
-function fenceSteps({
-  servers,
-  quarantine,
-  generation,
-}: Draft<FencePlan>): Procedure<Applying<FencePlan>, FenceResult> {
+function fenceSteps(plan: Draft<FencePlan>): Procedure<Applying<FencePlan>, FenceResult> {
+  const { servers, quarantine, generation } = plan;
   const [fenced, sealedOn] = [stepResult(serversStepSchema), stepResult(serversStepSchema)];
   const behind = servers.filter(({ state }) => state === 'behind').map(({ id }) => id);
   const open = quarantine.flatMap(({ logletId, open }) =>
@@ -54,9 +51,7 @@ function fenceSteps({
   };
 }
 
-export function applyFence(input: Applying<FencePlan>): Promise<FenceResult> {
-  return runProcedure(fenceSteps(input.plan), input);
-}
+export const applyFence = applier(fenceSteps);
 
 async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerId[]): Promise<ServerId[]> {
   const replies = await askAll(cluster.logServers, behind, (server) => server.adopt(plan.generation));

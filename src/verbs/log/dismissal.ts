@@ -1,6 +1,6 @@
 import type { Chain } from '../../core/chain.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { NOTHING_CHANGED, refusal } from '../../core/errors.ts';
+import { NOTHING_CHANGED } from '../../core/errors.ts';
 import { findEntriesBeyondEnds } from '../../core/findings/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
@@ -15,17 +15,17 @@ import { findDifferences } from '../../engines/native/compareBackup.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { toHolding } from '../../engines/native/displacedEntries.ts';
 import { observe } from '../../engines/native/observe.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
-import { withPlanId } from '../../plans/plan.ts';
+import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../plans/flow.ts';
+import type { Draft } from '../../plans/plan.ts';
 import type { Journal } from '../../plans/runs/journal.ts';
-import { listActions, type Procedure, runProcedure, type Step } from '../../plans/steps.ts';
+import { completePlan, type Procedure, runProcedure, type Step } from '../../plans/steps.ts';
 import { endingText, holdingText, titleOf } from '../../plans/text.ts';
 import type { DismissPlan } from './results.ts';
 
 interface DismissRequest {
   readonly logId: LogId;
   /** If absent, all of the log's abandoned loglets are dismissed. */
-  readonly logletId?: LogletId;
+  readonly logletId?: LogletId | undefined;
 }
 
 /**
@@ -60,9 +60,9 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     setAside: differences.map((one) => ({ logletId: one.logletId, objects: one.objects })),
   };
   const decision = isForked ? 'refuse' : loglets.length === 0 ? 'nothing to do' : 'apply';
-  return withPlanId({
-    schemaVersion: 1 as const,
-    kind: 'dismiss' as const,
+  const draft: Draft<DismissPlan> = {
+    schemaVersion: 1,
+    kind: 'dismiss',
     cluster: { id: cluster.clusterId, name: cluster.name },
     decision,
     problems: isForked
@@ -79,15 +79,12 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     logId,
     loglets,
     ...setAside,
-    actions: decision === 'apply' ? listActions(dismissSteps({ logId, loglets, ...setAside }).steps) : [],
-  });
+  };
+  return completePlan(draft, dismissSteps);
 }
 
-function dismissSteps({
-  logId,
-  loglets,
-  setAside = [],
-}: Pick<DismissPlan, 'logId' | 'loglets' | 'setAside'>): Procedure<Applying<DismissPlan>, void> {
+function dismissSteps(plan: Draft<DismissPlan>): Procedure<Applying<DismissPlan>, void> {
+  const { logId, loglets, setAside = [] } = plan;
   const differing = setAside.map(({ logletId }) => logletId);
   const ids = loglets.map(({ logletId }) => logletId).filter((id) => !differing.includes(id));
   const next = (chain: Chain) => {
@@ -109,12 +106,9 @@ function dismissSteps({
 }
 
 /** An object that is set aside may also hold entries that did not change, so the backup is completed at once. */
-async function replaceBackup({
-  cluster,
-  plan: { logId, setAside = [] },
-}: Applying<DismissPlan>): Promise<void> {
-  const { archive } = cluster;
-  if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
+async function replaceBackup({ cluster, plan }: Applying<DismissPlan>): Promise<void> {
+  const { logId, setAside = [] } = plan;
+  const archive = requireArchive(cluster);
   for (const { logletId, objects } of setAside) await archive.setAside(logId, logletId, objects);
   const [{ problem } = {}] = await backupData({ cluster, archive }, [logId]);
   if (problem !== undefined)

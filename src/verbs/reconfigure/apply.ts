@@ -8,7 +8,7 @@ import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { LogVerb } from '../../plans/severalLogs/flow.ts';
-import { checkStep, type Procedure, planner, runProcedure, stepResult } from '../../plans/steps.ts';
+import { applier, checkStep, type Procedure, planner, stepResult } from '../../plans/steps.ts';
 import { rulesFor } from './observe.ts';
 import { placementText, toPlacement } from './placement.ts';
 import {
@@ -56,9 +56,7 @@ function reconfigureSteps(
   };
 }
 
-export function applyReconfigure(input: Applying<ReconfigurePlan>): Promise<ReconfigureResult> {
-  return runProcedure(reconfigureSteps(input.plan), input);
-}
+export const applyReconfigure = applier(reconfigureSteps);
 
 async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise<void> {
   const chain = await currentRegister(cluster, plan.logId);

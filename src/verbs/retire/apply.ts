@@ -12,7 +12,7 @@ import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import { encodeLogStep } from '../../plans/logSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { checkStep, type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
+import { applier, checkStep, type Procedure, planner, type Step } from '../../plans/steps.ts';
 import { endingText, intervals, titleOf } from '../../plans/text.ts';
 import { observeRetire } from './observe.ts';
 import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
@@ -63,9 +63,7 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
   };
 }
 
-export function applyRetire(input: Applying<RetirePlan>): Promise<LogId[]> {
-  return runProcedure(retireSteps(input.plan), input);
-}
+export const applyRetire = applier(retireSteps);
 
 /** Checks that the plan still holds, and returns the observation that shows it. */
 async function assertHolds(

@@ -34,7 +34,7 @@ export const runsResumeCommand: Command<PlanApp> = async (app, [runId = '']) => 
   const connection = await app.connectAny();
   const { planJson } = await app.runs(connection.config).show(runId);
   const saved = decodePlanFile(`The plan of run ${runId}`, planJson);
-  return resumeRun(app, connection, { saved, runId }, await loadKind(saved.plan));
+  return resumeRun(app, connection, { ...saved, begun: runId }, await loadKind(saved.plan));
 };
 
 /** `runs show ID`: shows who applied the plan, the outcome of each step, and the plan as it was reviewed. */
@@ -95,12 +95,7 @@ export const runResultSchema = z.object({
   steps: z.array(stepReportSchema),
 });
 
-export function toStepRow({
-  step,
-  outcome,
-  startedAt,
-  finishedAt = startedAt,
-  message = '',
-}: StepReport): string[] {
+export function toStepRow(report: StepReport): string[] {
+  const { step, outcome, startedAt, finishedAt = startedAt, message = '' } = report;
   return [step, outcome, durationText(finishedAt - startedAt), message];
 }

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import type { Files } from '../../../src/cli/app.ts';
 import { typedIn } from '../../../src/cli/typed.ts';
 import type { Chain } from '../../../src/core/chain.ts';
 import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
@@ -7,7 +8,6 @@ import { type LogId, type LogletId, logId, recoveryId, type ServerId } from '../
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe.ts';
-import type { WriteLines } from '../../../src/plans/flow.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { applyDismiss, planDismiss } from '../../../src/verbs/log/dismissal.ts';
@@ -70,7 +70,7 @@ async function extended(
   return chain.segments.at(-1)?.logletId as LogletId;
 }
 
-const writeLines: WriteLines = async (file, lines) => {
+const writeLines: Files['writeLines'] = async (file, lines) => {
   const entries = [];
   for await (const line of lines) {
     const payload = exportedPayload(new TextEncoder().encode(line));
@@ -154,7 +154,7 @@ describe.each(['left', 'right'] as const)('choosing the %s side', (side) => {
 
 it('changes nothing when the export file cannot be written', async () => {
   const before = await observe(ops);
-  const full: WriteLines = async () => {
+  const full: Files['writeLines'] = async () => {
     throw new DrError('E_DISK', { message: 'No space.' });
   };
   await expect(choose(sides.left, full)).rejects.toMatchObject({ code: 'E_DISK' });
@@ -162,7 +162,7 @@ it('changes nothing when the export file cannot be written', async () => {
 });
 
 it('also exports entries that the other side accepted after the first export', async () => {
-  const late: WriteLines = async (file, lines) => {
+  const late: Files['writeLines'] = async (file, lines) => {
     await writeLines(file, lines);
     if (files.size === 1 && files.get(file)?.length === 2)
       await cluster.client({ metaStore: copy }).append(payloads('right 3'));

@@ -1,3 +1,4 @@
+import type { Files } from '../../../cli/app.ts';
 import { type Chain, chainDigest, identityOf, lastSegment } from '../../../core/chain.ts';
 import { chainSchema } from '../../../core/codec/shapes.ts';
 import { DrError, ignorePortError } from '../../../core/errors.ts';
@@ -21,7 +22,7 @@ import { describeReplies, type Reply } from '../../../log/askAll.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { sealOn } from '../../../log/loglets/stores.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
-import type { Applying, WriteLines } from '../../../plans/flow.ts';
+import type { Applying } from '../../../plans/flow.ts';
 import { encodeLogStep } from '../../../plans/logSteps.ts';
 import {
   forLog,
@@ -218,7 +219,7 @@ export interface ApplyInput extends Applying<RebuildPlan> {
   /** The same extra evidence that the plan was made from. */
   readonly extra: ExtraEvidence;
   /** Required if a side of a fork is chosen, because the other side is written to a file. */
-  readonly writeLines?: WriteLines;
+  readonly writeLines?: Files['writeLines'];
 }
 
 /**

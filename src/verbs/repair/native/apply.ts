@@ -15,9 +15,9 @@ import { type Applying, type PlanKind, refuseByDecision } from '../../../plans/f
 import { encodeLogStep } from '../../../plans/logSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
+  applier,
   type Procedure,
   planner,
-  runProcedure,
   runSteps,
   type Step,
   type StepResult,
@@ -99,9 +99,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
   };
 }
 
-export function applyRepair(input: Input): Promise<Repaired> {
-  return runProcedure(repairSteps(input.plan), input);
-}
+export const applyRepair = applier(repairSteps);
 
 /**
  * A copy is closed, and therefore sealed, before any entry is added to it. New copies are made from complete ones, and

@@ -17,7 +17,7 @@ import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { type Applying, exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../../plans/steps.ts';
+import { applier, type Procedure, planner, stepResult } from '../../../plans/steps.ts';
 import { anyOfText, names } from '../../../plans/text.ts';
 import { findGaps } from './gaps.ts';
 import { observeSeal } from './observe.ts';
@@ -65,9 +65,7 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
   };
 }
 
-export function applySeal(input: Applying<SealPlan>): Promise<SealStep> {
-  return runProcedure(sealSteps(input.plan), input);
-}
+export const applySeal = applier(sealSteps);
 
 async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
   const failure = await attempt(() => cluster.metaStore.proveWritable(plan.logId));

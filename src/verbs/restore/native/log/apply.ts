@@ -9,7 +9,7 @@ import {
 } from '../../../../core/chain.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { DrError, type Effect, NOTHING_CHANGED, refusal } from '../../../../core/errors.ts';
+import { DrError, type Effect, NOTHING_CHANGED } from '../../../../core/errors.ts';
 import { sameGeneration } from '../../../../core/generation.ts';
 import { isSealQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import { assertRoom, type RegisterLimit } from '../../../../core/registerSize.ts';
@@ -23,10 +23,10 @@ import type { LogContext } from '../../../../log/client/context.ts';
 import { read } from '../../../../log/client/read.ts';
 import { reconfigure } from '../../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../../log/loglets/kinds.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
+import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, stepResult } from '../../../../plans/steps.ts';
+import { applier, type Procedure, planner, stepResult } from '../../../../plans/steps.ts';
 import { endingText, intervals, titleOf } from '../../../../plans/text.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import { namesDigest, readSound } from './objects.ts';
@@ -48,11 +48,10 @@ interface RestoreInput extends Applying<RestorePlan> {
  * each manifest by its digest, and no other manifest is trusted. A repeated run has the same result, because the chain
  * keeps the earlier changes and each manifest has the same bytes.
  */
-function restoreSteps({
-  logId,
-  segments,
-  repository,
-}: Draft<RestorePlan>): Procedure<RestoreInput, { version: number; extended: boolean }> {
+function restoreSteps(
+  plan: Draft<RestorePlan>,
+): Procedure<RestoreInput, { version: number; extended: boolean }> {
+  const { logId, segments, repository } = plan;
   const last = segments.find(({ place }) => place === 'last');
   const manifests = segments.map((segment) => [segment, stepResult(manifestStepSchema)] as const);
   const installed = stepResult(restoredStepSchema);
@@ -91,9 +90,7 @@ function restoreSteps({
   };
 }
 
-export function applyRestore(input: RestoreInput): Promise<{ version: number; extended: boolean }> {
-  return runProcedure(restoreSteps(input.plan), input);
-}
+export const applyRestore = applier(restoreSteps);
 
 async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promise<void> {
   const { logletId, end } = segment;
@@ -300,9 +297,7 @@ export const restoreKind: PlanKind<RestorePlan> = {
   refuseUnlessApplicable: (plan) =>
     refuseByDecision(plan, plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING'),
   apply: async (plan, { cluster, journal }) => {
-    const { archive } = cluster;
-    if (archive === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
-    const done = await applyRestore({ cluster, archive, plan, journal });
+    const done = await applyRestore({ cluster, archive: requireArchive(cluster), plan, journal });
     const restored = plan.segments.flatMap(({ held }) => held);
     const lost = plan.segments.flatMap(({ left }) => left);
     const isWhole = plan.verdict === 'whole';

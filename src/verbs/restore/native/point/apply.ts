@@ -4,7 +4,7 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { smallest } from '../../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../../core/descriptor.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { DrError, isPortError, refusal } from '../../../../core/errors.ts';
+import { DrError, isPortError } from '../../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../../core/ids.ts';
 import { isRestoredFrom, MOST_TRIES, restoredLoglet } from '../../../../core/restorePoint.ts';
 import { listOf, momentText } from '../../../../core/text.ts';
@@ -18,11 +18,11 @@ import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../../log/loglets/kinds.ts';
 import { type Copy, stopIfFenced } from '../../../../log/loglets/stores.ts';
-import { type Applying, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
+import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import { encodeLogStep } from '../../../../plans/logSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { recapRollback } from '../../../../plans/recap.ts';
-import { type Procedure, planner, runProcedure, runSteps, type Step } from '../../../../plans/steps.ts';
+import { applier, type Procedure, planner, runSteps, type Step } from '../../../../plans/steps.ts';
 import { endingText, pointTitle, titleOf, truncateLines } from '../../../../plans/text.ts';
 import { LogArchive } from '../../../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../../../repository/repository.ts';
@@ -82,9 +82,7 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
   return { steps: [{ inner: steps, run }], result: () => undefined };
 }
 
-export function applyRestorePoint(input: PointApply): Promise<void> {
-  return runProcedure(restoreSteps(input.plan), input);
-}
+export const applyRestorePoint = applier(restoreSteps);
 
 interface Refill {
   readonly cluster: Cluster;
@@ -236,8 +234,7 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
   text: restorePointText,
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
   apply: async (plan, { cluster, journal }) => {
-    const repository = cluster.archive?.repository;
-    if (repository === undefined) throw refusal('E_CONFIG', { message: 'No repository is configured.' });
+    const { repository } = requireArchive(cluster);
     const point = requireNative(await new RestorePoints(repository).find(plan.point.id));
     await applyRestorePoint({ cluster, repository, point, plan, journal });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
