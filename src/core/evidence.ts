@@ -174,3 +174,8 @@ export const NO_EVIDENCE: EvidenceOptions = {
   metaStores: [],
   dataDirs: [],
 };
+
+/** The copies of loglets on all servers that answered. */
+export function listLoglets({ servers }: Pick<Observation, 'servers'>): LogletState[] {
+  return servers.flatMap(({ answer }) => (answer.kind === 'answered' ? answer.loglets : []));
+}

@@ -1,7 +1,7 @@
 import { consentFlags } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
-import { describeDurability, type NodesetMember } from '../core/durability.ts';
+import { type Durability, describeDurability, type NodesetMember } from '../core/durability.ts';
 import type { Interval } from '../core/evidence.ts';
 import { capital, logsText } from '../core/logNames.ts';
 import { type Holding, positionsText } from '../core/reconstruct/holdings.ts';
@@ -51,10 +51,7 @@ export function versionsText(registers: Readonly<Record<string, number>>): strin
     .join(' ');
 }
 
-export function nodesetText(
-  nodeset: readonly NodesetMember[],
-  durability?: Parameters<typeof describeDurability>[0],
-): string {
+export function nodesetText(nodeset: readonly NodesetMember[], durability?: Durability): string {
   const members = replicaGroups(nodeset)
     .map((group) => group.map((member) => member.serverId).join(','))
     .join(' | ');
@@ -130,10 +127,10 @@ interface Said {
 
 /** Prints one line for all logs that share the same text: `Logs 1–60: …`. */
 export function byLogs(all: readonly Said[], indent = ''): string[] {
-  const groups = [...grouped(all, ({ text }) => text)].map(
-    ([text, own]) => [text, own.map(({ logId }) => logId)] as const,
-  );
-  const shown = groups.slice(0, MOST_GROUPS);
+  const groups = [...grouped(all, ({ text }) => text)];
+  const shown = groups
+    .slice(0, MOST_GROUPS)
+    .map(([text, own]) => [text, own.map((one) => one.logId)] as const);
   const left = groups.slice(MOST_GROUPS).flatMap(([, logs]) => logs);
   return listOf(
     ...shown.map(([text, logs]) => `${indent}${capital(logsText(logs))}: ${text}`),
@@ -153,18 +150,15 @@ function actionLines(actions: readonly PlanAction[]): string[] {
       ({ says, log }, index, all) =>
         says !== all[index - 1]?.says || log?.logId !== all[index - 1]?.log?.logId,
     );
-  const briefs = new Map<string, Set<string>>();
-  for (const { log, when } of steps)
-    if (log !== undefined)
-      briefs.set(
-        log.logId,
-        (briefs.get(log.logId) ?? new Set<string>()).add(listOf(describeBriefly(log), when).join(' ')),
-      );
+  const briefs = grouped(steps, ({ log }) => log?.logId);
   if (briefs.size <= MOST_IN_FULL)
     return steps.map(({ log, says }) => (briefs.size > 1 && log ? `Log ${log.logId}: ${says}` : says));
   const index = steps.findIndex(({ log }) => log !== undefined);
   const common = (all: typeof steps) => all.flatMap(({ log, says }) => (log === undefined ? says : []));
-  const ofLogs = [...briefs].map(([logId, own]) => ({ logId, text: [...own].join('; ') }));
+  const ofLogs = [...briefs].map(([logId, own]) => {
+    const texts = own.map(({ log, when }) => listOf(log && describeBriefly(log), when).join(' '));
+    return { logId, text: [...new Set(texts)].join('; ') };
+  });
   return [...common(steps.slice(0, index)), ...byLogs(ofLogs), ...common(steps.slice(index))];
 }
 
@@ -203,4 +197,9 @@ export function elideSegments<T>(
     hidden = 0;
     return run.concat(describe(segment));
   });
+}
+
+/** The age of a timestamp, which another machine's clock may have put in the future. */
+export function secondsSince(at: number, now: number): number {
+  return Math.max(0, Math.round((now - at) / 1_000));
 }

@@ -11,7 +11,7 @@ import { SetFollower } from '../../src/engines/restate/follow/setFollower.ts';
 import { encodeRegisters } from '../../src/repository/restate/registerSet.ts';
 import { RestorePoints } from '../../src/repository/restorePoints.ts';
 import { backupRecords, recordBackupDeps } from '../../src/verbs/backup/restateData.ts';
-import { beginPointBase } from '../../src/verbs/restore-point/restate/base.ts';
+import { beginPointBase } from '../../src/verbs/restore-point/restate/create.ts';
 import { HOUR_MS, KEEP_MS, type Process, type World } from './world.ts';
 
 /** The processes that write to the repository. */

@@ -8,8 +8,7 @@ import { applyReconfigure, planReconfigure } from '../../src/verbs/reconfigure/a
 import { observeReconfigure } from '../../src/verbs/reconfigure/observe.ts';
 import { applyRestore } from '../../src/verbs/restore/native/log/apply.ts';
 import { observeAndPlan } from '../../src/verbs/restore/native/log/observe.ts';
-import { applyRetire, planRetire } from '../../src/verbs/retire/apply.ts';
-import { observeRetire } from '../../src/verbs/retire/observe.ts';
+import { applyRetire, observeRetire, planRetire } from '../../src/verbs/retire/apply.ts';
 import { applySeal, planSeal } from '../../src/verbs/seal/native/apply.ts';
 import { observeSeal } from '../../src/verbs/seal/native/observe.ts';
 import { verify } from '../../src/verbs/verify/command.ts';

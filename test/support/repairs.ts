@@ -5,15 +5,13 @@ import { observeCluster } from '../../src/engines/native/clusterState.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import { memoryJournal } from '../../src/plans/runs/journal.ts';
 import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
-import { applyAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
-import { observeAdmit } from '../../src/verbs/admit/observe.ts';
+import { applyAdmit, observeAdmit, planAdmit } from '../../src/verbs/admit/apply.ts';
 import { applyRepair, planRepair } from '../../src/verbs/repair/native/apply.ts';
 import type { RepairPlan } from '../../src/verbs/repair/native/schema.ts';
 import { applyRestore } from '../../src/verbs/restore/native/log/apply.ts';
 import { observeAndPlan } from '../../src/verbs/restore/native/log/observe.ts';
 import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
-import type { TestCluster } from './cluster.ts';
-import { LOG } from './cluster.ts';
+import { LOG, type TestCluster } from './cluster.ts';
 
 export const newJournal = ({ random, clock }: Cluster) => memoryJournal({ runId: random.ulid(), clock });
 

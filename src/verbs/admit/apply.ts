@@ -2,15 +2,18 @@ import { canonicalJson } from '../../core/canonical.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
+import type { ServerId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { listOf } from '../../core/text.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { observe } from '../../engines/native/observe.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
-import { observeAdmit } from './observe.ts';
-import { type AdmitPlan, draftAdmit } from './plan.ts';
+import { isNotMade } from '../../repository/backends/file.ts';
+import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
 
 /** Gives the store its first generation. The store's identity is part of the plan, so another disk is refused. */
 function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
@@ -85,3 +88,14 @@ function admitText(plan: AdmitPlan): string {
 }
 
 export const planAdmit = planner(draftAdmit, admitSteps);
+
+export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<AdmitPlanInput> {
+  if (!cluster.logServers.has(server))
+    throw refusal('E_UNKNOWN_SERVER', { message: `${server} is not in the configuration.` });
+  const observation = await observe(cluster);
+  const { repository } = cluster.snapshots ?? {};
+  // An unreachable repository may hold records of an existing cluster, so this cluster must not be treated as new.
+  const repositoryKnows =
+    repository !== undefined && observation.repository === undefined && !(await isNotMade(repository.url));
+  return { observation, clusterName: cluster.name, server, repositoryKnows };
+}

@@ -1,8 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { serverId } from '../../core/ids.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { admitKind, planAdmit } from './apply.ts';
-import { observeAdmit } from './observe.ts';
+import { admitKind, observeAdmit, planAdmit } from './apply.ts';
 
 /** `admit SERVER`: a new or re-formatted store joins at the highest generation of the cluster. */
 export const admitCommand: Command<PlanApp, 'admit'> = async (app, [server = ''], options) => {

@@ -111,11 +111,8 @@ function generationProblems({ observation, server }: AdmitPlanInput, seen: Gener
   const silent = observation.servers.filter((one) => one.serverId !== server && one.answer.kind === 'silent');
   const isKnown = silent.length === 0 || (registered !== undefined && !hasDamagedRegister(observation));
   if (generation === undefined || !isKnown) {
-    const metaStore = hasDamagedRegister(observation)
-      ? 'has a damaged register'
-      : observation.registerReadable
-        ? 'is empty'
-        : 'is unreachable';
+    const undamaged = observation.registerReadable ? 'is empty' : 'is unreachable';
+    const metaStore = hasDamagedRegister(observation) ? 'has a damaged register' : undamaged;
     const servers =
       silent.length > 0
         ? `these servers are unreachable: ${names(silent.map((one) => one.serverId))}`

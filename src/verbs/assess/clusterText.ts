@@ -1,3 +1,4 @@
+import { grouped } from '../../core/compare.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { logsText } from '../../core/logNames.ts';
 import { durationText, folded, listOf, momentText } from '../../core/text.ts';
@@ -12,7 +13,7 @@ export function clusterText(assessment: Assessment, isVerbose = false): string[]
     ...serversText(assessment),
     ...memoryText(assessment, isVerbose),
     ...partitionsText(assessment),
-    ...backupText(assessment),
+    backupText(assessment),
     ...pointText(assessment),
     ...archiveText(assessment),
     ...testText(assessment),
@@ -48,21 +49,14 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
 function serversText({ logServers, findings }: Assessment): string[] {
   const isDegraded = findings.some(({ code }) => code === 'ENSEMBLE_DEGRADED');
   const ensembles = logServers.filter(isEnsemble);
-  return [
-    ...statesText(
-      'LogServers',
-      logServers.filter(({ kind }) => kind === undefined),
-    ),
-    ...(isDegraded
-      ? [`ZooKeeper   WARN  degraded: ${names(ensembles.map(serverName))}`]
-      : statesText('ZooKeeper', ensembles)),
-  ];
+  const servers = logServers.filter(({ kind }) => kind === undefined);
+  const degraded = `ZooKeeper   WARN  degraded: ${names(ensembles.map(serverName))}`;
+  return statesText('LogServers', servers).concat(isDegraded ? degraded : statesText('ZooKeeper', ensembles));
 }
 
 function statesText(title: string, logServers: readonly AssessedServer[]): string[] {
-  const states = [...new Set(logServers.map((server) => server.state))];
-  return states.map((state, index) => {
-    const ids = logServers.filter((server) => server.state === state).map(serverName);
+  return [...grouped(logServers, ({ state }) => state)].map(([state, servers], index) => {
+    const ids = servers.map(serverName);
     const word = state === 'ok' ? 'OK' : state === 'retired' ? 'INFO' : 'WARN';
     const shown = ids.length > 12 ? `${names(ids.slice(0, 12))} and ${ids.length - 12} more` : names(ids);
     return `${(index === 0 ? title : '').padEnd(10)}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
@@ -74,12 +68,12 @@ function serverName({ id, node }: AssessedServer): string {
   return node === undefined ? id : `${id} (${node.id ?? 'id not known'})`;
 }
 
-function backupText({ backup }: Assessment): string[] {
-  if (backup.lastVersion === null) return ['Backup      none'];
+function backupText({ backup }: Assessment): string {
+  if (backup.lastVersion === null) return 'Backup      none';
   const age = backup.ageSeconds === null ? '' : `, ${ageText(backup.ageSeconds)} old`;
   const word = backup.behind === 0 || backup.behind === null ? 'OK' : 'WARN';
   const behind = backup.behind === null || backup.behind === 0 ? '' : `, ${backup.behind} behind`;
-  return [`Backup      ${word.padEnd(4)}  version ${backup.lastVersion}${behind}${age}`];
+  return `Backup      ${word.padEnd(4)}  version ${backup.lastVersion}${behind}${age}`;
 }
 
 function pointText({ restorePoint }: Assessment): string[] {
@@ -137,22 +131,20 @@ function memoryText({ metaStore, logServers }: Assessment, isVerbose: boolean): 
 
 function partitionsText({ partitions = [] }: Assessment): string[] {
   if (partitions.length === 0) return [];
-  const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => `${id}`);
-  const stuck = partitions.filter(({ leader, answers }) => leader !== null && answers === 'no');
+  const idsWhere = (isSo: (one: (typeof partitions)[number]) => boolean) =>
+    partitions.filter(isSo).map(({ id }) => `${id}`);
   const isAsked = partitions.some(({ answers }) => answers === 'yes' || answers === 'no');
-  const short = partitions.filter(
-    ({ working }) => working !== undefined && working.replicas < working.wanted,
-  );
-  const unknown = partitions.filter(
-    ({ leader, answers }) => isAsked && leader !== null && answers === 'unknown',
-  );
+  const leaderless = idsWhere(({ leader }) => leader === null);
+  const stuck = idsWhere(({ leader, answers }) => leader !== null && answers === 'no');
+  const short = idsWhere(({ working }) => working !== undefined && working.replicas < working.wanted);
+  const unknown = idsWhere(({ leader, answers }) => isAsked && leader !== null && answers === 'unknown');
   const well = partitions.length - leaderless.length - stuck.length - unknown.length;
   const sentences = listOf(
     `${well} of ${partitions.length} ${isAsked ? 'answer calls' : 'have a leader'}`,
     leaderless.length > 0 && `no leader for ${names(leaderless)}`,
-    short.length > 0 && `too few working replicas of ${names(short.map(({ id }) => `${id}`))}`,
-    stuck.length > 0 && `no answer from ${names(stuck.map(({ id }) => `${id}`))}`,
-    unknown.length > 0 && `could not call ${names(unknown.map(({ id }) => `${id}`))}`,
+    short.length > 0 && `too few working replicas of ${names(short)}`,
+    stuck.length > 0 && `no answer from ${names(stuck)}`,
+    unknown.length > 0 && `could not call ${names(unknown)}`,
   );
   return folded(sentences.join('; '), `Partitions  ${sentences.length === 1 ? 'OK  ' : 'WARN'}  `);
 }

@@ -1,9 +1,9 @@
 import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
 import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
-import { folded, listOf } from '../../core/text.ts';
+import { folded, inflect, listOf, plural } from '../../core/text.ts';
+import { type ChainFacts, chainPicture, type Picture } from '../../plans/picture/picture.ts';
 import { pictureText } from '../../plans/picture/text.ts';
 import { elideSegments, intervals, names } from '../../plans/text.ts';
-import { logPicture } from './picture.ts';
 import type { AssessedLog, Assessment } from './result.ts';
 
 type Segment = AssessedLog['segments'][number];
@@ -111,17 +111,15 @@ function marginText({ segments, unsealableAfterLossOf }: AssessedLog): string[] 
   const last = segments.at(-1);
   if (last === undefined) return [];
   if (!last.sealable) return ['  The last segment cannot be sealed with the reachable servers.'];
-  const single = [
-    ...unsealableAfterLossOf.servers,
-    ...unsealableAfterLossOf.zones.map((zone) => `zone ${zone}`),
-  ];
+  const { servers, zones } = unsealableAfterLossOf;
+  const single = [...servers, ...zones.map((zone) => `zone ${zone}`)];
   if (isHosted(last))
     return [`  The last segment becomes unsealable if ${names(last.nodeset)} loses its quorum.`];
   const margin = last.lossesUntilUnsealable;
   if (margin === null) return ['  No loss of servers can make the last segment unsealable.'];
   const causes = listOf(
     (margin > 1 || single.length === 0) &&
-      (margin === 1 ? '1 more server fails' : `${margin} more servers fail`),
+      `${plural(margin, 'more server')} ${inflect(margin, 'fails', 'fail')}`,
     single.length > 0 && `${single.length > 1 ? 'any of ' : ''}${names(single)} fails`,
   );
   return folded(`The last segment becomes unsealable if ${causes.join(', or if ')}.`, '  ');
@@ -146,4 +144,26 @@ function rebuildText({ ifMetaStoreLost, chainFrom }: AssessedLog): string[] {
   const when = chainFrom === 'register' ? 'If the MetaStore were lost now' : 'A rebuild now';
   if (verdict === 'proven') return [`  ${when}: the reachable servers prove its chain.`];
   return folded(`${when}: ${verdict}. ${problems.join(' ')}`, '  WARN ');
+}
+
+export function logPicture(log: AssessedLog, assessment: Assessment): Picture | undefined {
+  return chainPicture({
+    segments: log.segments.map((segment) => ({
+      ...segment,
+      holders: [...segment.responders, ...(segment.laterCopies ?? [])],
+    })),
+    trimPoint: log.trimPoint,
+    tail: log.tail ?? undefined,
+    isWritable: log.writable,
+    lost: log.loss.lost,
+    possiblyLost: log.loss.possiblyLost,
+    backup: findBackup(log, assessment),
+  });
+}
+
+/** A native log has its entries in the repository. A Restate log is covered by the snapshot of its partition. */
+function findBackup({ logId, data }: AssessedLog, { partitions }: Assessment): ChainFacts['backup'] {
+  if (data !== null) return { label: 'backup', upTo: data.upTo };
+  const archived = partitions?.find(({ id }) => String(id) === logId)?.archivedLsn ?? null;
+  return archived === null ? undefined : { label: 'snapshot', upTo: BigInt(archived) + 1n };
 }

@@ -33,17 +33,19 @@ export function assessText(assessment: Assessment, detail: Detail = {}): string 
     detail.log === undefined ? (isInFull ? logs : []) : logs.filter((one) => one.logId === detail.log);
   const told = selectFindings(assessment, detail);
   const wrong = told.filter(({ severity }) => severity !== 'info');
+  const notes = isLeftOut('notes') ? [] : told.filter(({ severity }) => severity === 'info');
   const worst = isLeftOut('warnings')
     ? wrong.filter(({ severity }) => severity === wrong[0]?.severity)
     : wrong;
   return listOf(
-    ...folded(`${WORD[toneOf(assessment)]}. ${describeService(assessment)}`, `${cluster.name}: `, ''),
+    ...folded(`${headline(assessment)}. ${describeService(assessment)}`, `${cluster.name}: `, ''),
     ...worst.flatMap(findingText),
     ...(isLeftOut('cluster') ? [] : clusterText(assessment, detail.isVerbose)),
     ...(shown.length > 0
       ? shown.flatMap((log) => logText(log, assessment, !isLeftOut('pictures')))
       : logsSummary(assessment)),
-    ...(isLeftOut('notes') ? [] : noted(told)),
+    notes.length > 0 && '',
+    ...notes.flatMap(findingText),
     '',
     shown.length === 0 && logs.length > 0 && moreText(assessment, detail),
   ).join('\n');
@@ -74,22 +76,13 @@ export function assessLine(assessment: Assessment): string {
   const stuck = logs.filter((log) => !log.writable).length;
   const state =
     logs.length > MOST_IN_FULL ? `${logs.length - stuck} of ${logs.length} logs take appends` : tails;
-  return `${time} ${WORD[toneOf(assessment)]} ${cluster.name} ${state} ${wrong.join(' ')}`.trimEnd();
+  return `${time} ${headline(assessment)} ${cluster.name} ${state} ${wrong.join(' ')}`.trimEnd();
 }
 
-type Tone = 'ok' | 'warning' | 'critical' | 'unknown';
-
-const WORD: Readonly<Record<Tone, string>> = {
-  ok: 'OK',
-  warning: 'WARN',
-  critical: 'CRITICAL',
-  unknown: 'UNKNOWN',
-};
-
-function toneOf({ verdict, findings }: Assessment): Tone {
-  if (verdict === 'ok') return 'ok';
-  if (verdict === 'unreachable') return 'unknown';
-  return findings.some((one) => one.severity === 'critical') ? 'critical' : 'warning';
+function headline({ verdict, findings }: Assessment): string {
+  if (verdict === 'ok') return 'OK';
+  if (verdict === 'unreachable') return 'UNKNOWN';
+  return findings.some((one) => one.severity === 'critical') ? 'CRITICAL' : 'WARN';
 }
 
 function findingText(finding: Shown): string[] {
@@ -109,11 +102,6 @@ function logsSummary({ logs }: Assessment): string[] {
     isNow ? `${capital(proof)}.` : `If the MetaStore were lost now: ${proof}.`,
     `Logs        ${unproven.length === 0 ? 'OK  ' : 'WARN'}  `,
   );
-}
-
-function noted(told: readonly Shown[]): string[] {
-  const info = told.filter((one) => one.severity === 'info');
-  return info.length === 0 ? [] : ['', ...info.flatMap(findingText)];
 }
 
 /** The next step comes from the most severe finding that a command can fix. */

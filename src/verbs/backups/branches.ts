@@ -1,5 +1,5 @@
 import { ignorePortError } from '../../core/errors.ts';
-import { momentText } from '../../core/text.ts';
+import { listOf, momentText } from '../../core/text.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
@@ -72,19 +72,15 @@ export function branchesText<T extends BranchReport>(
   if (branches.length === 1) return branches.flatMap(describe);
   const current = branches.find(({ state }) => state === 'current');
   const successor = branches.findLast(({ origin }) => origin?.replaces === current?.fingerprint);
-  return [
+  return listOf(
     ...branches.flatMap((branch, index) => [
       ...(index === 0 ? [] : ['']),
       `Branch ${branch.fingerprint} (${STATES[branch.state]})`,
       ...[...originText(branch), ...describe(branch)].map((text) => text.replace(/^/gm, '  ')),
     ]),
-    ...(successor === undefined
-      ? []
-      : [
-          '',
-          `The configuration names branch ${current?.fingerprint}, from which a restore made branch ${successor.fingerprint}. If that restore replaced this cluster, set \`cluster.fingerprint\` to ${successor.fingerprint}.`,
-        ]),
-  ];
+    successor &&
+      `\nThe configuration names branch ${current?.fingerprint}, from which a restore made branch ${successor.fingerprint}. If that restore replaced this cluster, set \`cluster.fingerprint\` to ${successor.fingerprint}.`,
+  );
 }
 
 function originText({ origin }: BranchReport): string[] {

@@ -10,7 +10,6 @@ import { momentText } from '../../core/text.ts';
 import { type BackupDeps, backupDeps, findSnapshot, formatId, mapLogs } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { versionsText } from '../../plans/text.ts';
-import type { Found } from '../../repository/native/snapshots/read.ts';
 import { branchesText, findBranches, findCurrentBranch, openBranches } from './branches.ts';
 import { archiveText, listSets } from './restate.ts';
 import type { BackupsDiffResult, BackupsListResult, BackupsShowResult, ChainChange } from './results.ts';
@@ -125,8 +124,19 @@ export async function listBackups(
 ): Promise<BackupsListResult> {
   const configSavedAt = (await deps.snapshots.loadConfig())?.savedAt ?? null;
   const logs = await mapLogs(deps, options.logs, async ({ snapshots }, logId, listed) => {
-    const listing: Listing = { snapshots: [], fences: [] };
-    for await (const found of snapshots.documents(logId, listed)) add(listing, found);
+    const listing: Pick<BackupsListResult, 'snapshots' | 'fences'> = { snapshots: [], fences: [] };
+    for await (const found of snapshots.documents(logId, listed)) {
+      const { generation, version } = found.ref;
+      const named = { id: formatId(found.ref), logId, generation, version };
+      if ('problem' in found) listing.snapshots.push({ ...named, state: 'damaged', problem: found.problem });
+      else if (found.document.kind === 'fence')
+        listing.fences.push({ ...named, recovery: found.document.recovery });
+      else if (found.document.kind === 'snapshot') {
+        const { takenAt, writtenBy, chain } = found.document;
+        const about = { takenAt, writtenBy, segments: chain.segments.length, trimPoint: chain.trimPoint };
+        listing.snapshots.push({ ...named, state: 'sound', ...about, sizeBytes: found.sizeBytes });
+      }
+    }
     return listing;
   });
   return {
@@ -135,29 +145,6 @@ export async function listBackups(
     fences: logs.flatMap(({ fences }) => fences),
     configSavedAt,
   };
-}
-
-type Listing = Pick<BackupsListResult, 'snapshots' | 'fences'>;
-
-function add(result: Listing, found: Found): void {
-  const { logId, generation, version } = found.ref;
-  const named = { id: formatId(found.ref), logId, generation, version };
-  if ('problem' in found) {
-    result.snapshots.push({ ...named, state: 'damaged', problem: found.problem });
-    return;
-  }
-  const { document, sizeBytes } = found;
-  if (document.kind === 'fence') result.fences.push({ ...named, recovery: document.recovery });
-  if (document.kind !== 'snapshot') return;
-  const { takenAt, writtenBy, chain } = document;
-  const about = {
-    takenAt,
-    writtenBy,
-    segments: chain.segments.length,
-    trimPoint: chain.trimPoint,
-    sizeBytes,
-  };
-  result.snapshots.push({ ...named, state: 'sound', ...about });
 }
 
 /** Returns one snapshot as it is stored. See `findSnapshot` for the format of `id`. */

@@ -29,11 +29,7 @@ export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = asy
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
   const deps = backupDeps(connection);
   const { repository } = deps.snapshots;
-  const retention = await choosePruneRetention(
-    { repository, reporter: app.reporter },
-    connection.cluster.clusterId,
-    options,
-  );
+  const retention = await choosePruneRetention(app, repository, connection.cluster.clusterId, options);
   const { keep, keepMs, skipped } = retention;
   const now = app.clock.now();
   const countedFrom = keepMs === 0 ? now : await findNewestBackup(deps, now);
@@ -133,17 +129,12 @@ export async function planPruneBackups(
   const logs = await mapLogs(deps, undefined, async ({ snapshots, metaStore }, logId) => {
     const { chains, ...log } = await planLog(snapshots, logId, retention);
     if (archive === undefined || log.skipped !== undefined) return log;
+    const skipData = (dataSkipped: string) => ({ ...log, dataSkipped });
     if (points === undefined)
-      return {
-        ...log,
-        dataSkipped: 'A restore point is damaged, so it is not known which entries it needs.',
-      };
+      return skipData('A restore point is damaged, so it is not known which entries it needs.');
     const register = await metaStore.get(logId);
     if (register === undefined)
-      return {
-        ...log,
-        dataSkipped: 'The MetaStore has no chain, so it is not known which entries the log needs.',
-      };
+      return skipData('The MetaStore has no chain, so it is not known which entries the log needs.');
     const data = prunableData(await namedData(archive, logId), [register, ...chains], points.get(logId));
     return { ...log, data: await filterUnlocked(archive.repository, data, (key) => key) };
   });
@@ -250,13 +241,9 @@ interface Prunable {
 export function planPrune<T extends Prunable>(oldestFirst: readonly T[], retention: Retention): T[] {
   const snapshots = oldestFirst.filter(({ kind }) => kind === 'snapshot');
   const byCount = snapshots.at(-Math.max(1, retention.keep));
-  const { keepFrom } = retention;
-  const byAge = keepFrom === undefined ? undefined : snapshots.find(({ takenAt }) => takenAt >= keepFrom);
+  const { keepFrom = Infinity } = retention;
   // There are fewer than `keep` snapshots, so nothing is deleted.
   if (byCount === undefined) return [];
-  const cut = Math.min(
-    oldestFirst.indexOf(byCount),
-    byAge === undefined ? Infinity : oldestFirst.indexOf(byAge),
-  );
-  return oldestFirst.slice(0, cut);
+  const oldestKept = snapshots.find((one) => one === byCount || one.takenAt >= keepFrom) ?? byCount;
+  return oldestFirst.slice(0, oldestFirst.indexOf(oldestKept));
 }

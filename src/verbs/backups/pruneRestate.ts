@@ -28,11 +28,7 @@ export async function pruneRestate(
   const deps = setBackupDeps(connection);
   const { repository } = deps.backups;
   const current = await findCurrentBranch(deps);
-  const retention = await choosePruneRetention(
-    { repository, reporter: app.reporter },
-    String(current),
-    options,
-  );
+  const retention = await choosePruneRetention(app, repository, String(current), options);
   const { asked } = retention;
   const now = app.clock.now();
   const prune =

@@ -3,7 +3,7 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { listVersions } from '../../core/registerSet.ts';
-import { momentText } from '../../core/text.ts';
+import { listOf, momentText } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { BackupsVerifyResult } from '../../engines/native/verifyBackups.ts';
 import {
@@ -17,8 +17,7 @@ import { truncateLines } from '../../plans/text.ts';
 import type { ArchiveProblem } from '../../repository/restate/records/format.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import { verifyArchive } from '../../repository/restate/records/verify.ts';
-import type { SetBackups } from '../../repository/restate/registerSets.ts';
-import { idOf } from '../../repository/restate/registerSets.ts';
+import { idOf, type SetBackups } from '../../repository/restate/registerSets.ts';
 import { readRetention } from '../../repository/retentionPolicy.ts';
 import { mapAhead, TaskPool } from '../../system/concurrency.ts';
 import { branchesText, type FoundBranch, findBranches, findCurrentBranch, openBranches } from './branches.ts';
@@ -28,14 +27,10 @@ const SETS_AT_A_TIME = 16;
 
 /** The lines that `backups list` and `backups verify` print about the record archive. */
 export function archiveText(
-  {
-    histories = [],
-    restorable,
-    problems,
-    checkedAt,
-  }: Pick<ArchiveReport, 'restorable' | 'problems'> & Partial<ArchiveReport>,
+  report: Pick<ArchiveReport, 'restorable' | 'problems'> & Partial<ArchiveReport>,
   branch: BranchReport['state'] = 'current',
 ): string[] {
+  const { histories = [], restorable, problems, checkedAt } = report;
   const checked = checkedAt === undefined ? '' : `, checked at ${momentText(checkedAt)}`;
   const ranges = restorable.map(
     ({ from, until }) => `Restorable: any moment from ${momentText(from)} to ${momentText(until)}${checked}`,
@@ -45,12 +40,12 @@ export function archiveText(
     const why = reason === 'gap' ? describeGaps(gaps) : 'A recovery or a restore changed the logs.';
     return [`New history at ${momentText(startedAt)}. ${why}`];
   });
+  if (ranges.length === 0)
+    ranges.push(
+      `No time range is restorable.${branch === 'current' ? ' `vlog-dr backup --follow --data` creates one.' : ''}`,
+    );
   return [
-    ...(ranges.length > 0
-      ? ranges
-      : [
-          `No time range is restorable.${branch === 'current' ? ' `vlog-dr backup --follow --data` creates one.' : ''}`,
-        ]),
+    ...ranges,
     ...truncateLines(breaks),
     ...truncateLines(problems.map(({ key, state, problem }) => `${state.toUpperCase()} ${key}: ${problem}`)),
   ];
@@ -75,14 +70,12 @@ export async function verifyRestate(
   const restate = { registerSets, restorable: current?.restorable ?? [], problems, branches };
   const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0;
   const result: BackupsVerifyResult = { ok, repository: backups.repository.url, logs: [], restate };
-  const depth = options.flag('data')
-    ? []
-    : ['Snapshots and records were listed, not read. --data reads them.'];
+  const depth = !options.flag('data') && 'Snapshots and records were listed, not read. --data reads them.';
   const describe = (branch: VerifiedBranch): string[] => [
     `${branch.registerSets} register sets, ${branch.problems.length} problems`,
     ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),
   ];
-  app.out.result(result, () => [...branchesText(branches, describe), ...depth].join('\n'));
+  app.out.result(result, () => listOf(...branchesText(branches, describe), depth).join('\n'));
   return ok ? EXIT.done : EXIT.attention;
 }
 

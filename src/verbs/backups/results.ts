@@ -92,6 +92,14 @@ export const backupsDiffResultSchema = z.object({
   changes: z.array(chainChangeSchema),
 });
 
+const pruned = {
+  /** The ids of the bases, and the numbers of the current branch's whole histories, that are deleted. */
+  bases: z.array(z.string()),
+  histories: z.array(z.number()),
+  /** The keys of the objects. The snapshot files of the bases are included only once they have been deleted. */
+  deleted: z.array(z.string()),
+};
+
 export const backupsPruneResultSchema = z.object({
   applied: z.boolean(),
   repository: z.string(),
@@ -112,23 +120,11 @@ export const backupsPruneResultSchema = z.object({
   /** Restate only; `logs` is then empty. */
   restate: z
     .object({
-      /** The ids of the bases, and the numbers of the current branch's whole histories, that are deleted. */
-      bases: z.array(z.string()),
-      histories: z.array(z.number()),
-      /** The keys of the objects. The snapshot files of the bases are included only once they have been deleted. */
-      deleted: z.array(z.string()),
+      ...pruned,
       /** Why expired objects remain. */
       skipped: z.string().exactOptional(),
       /** The same lists for each branch, oldest first. */
-      branches: z
-        .array(
-          branchReportSchema.extend({
-            bases: z.array(z.string()),
-            histories: z.array(z.number()),
-            deleted: z.array(z.string()),
-          }),
-        )
-        .exactOptional(),
+      branches: z.array(branchReportSchema.extend(pruned)).exactOptional(),
     })
     .exactOptional(),
 });

@@ -1,3 +1,4 @@
+import type { Cli } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
@@ -11,7 +12,6 @@ import {
   type StoredRetention,
   updateRetention,
 } from '../../repository/retentionPolicy.ts';
-import type { Reporter } from '../../system/ports.ts';
 
 const SNAPSHOTS_KEPT = 100;
 
@@ -33,7 +33,8 @@ export async function readStoredRetention(repository: Repository, cluster: strin
 
 /** Explicit options decide alone. Without any, the longest of the default and the stored retentions applies. */
 export async function choosePruneRetention(
-  { repository, reporter }: { readonly repository: Repository; readonly reporter: Pick<Reporter, 'warn'> },
+  { reporter }: Pick<Cli, 'reporter'>,
+  repository: Repository,
   cluster: string,
   options: Options<'backups prune'>,
 ): Promise<PruneRetention> {

@@ -1,4 +1,5 @@
 import type { Cli, Servers } from '../../cli/app.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
@@ -48,8 +49,7 @@ export async function recordTest(
       durationMs: Math.max(0, clock.now() - startedAt),
       hasCheck,
       problems: problems.slice(0, MOST_PROBLEMS),
-      ...(restoredAt !== undefined && { restoredAt }),
-      ...(everyMs !== undefined && { everyMs }),
+      ...omitUndefined({ restoredAt, everyMs }),
     };
     await results.add(result, clock.now());
   };

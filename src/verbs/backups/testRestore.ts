@@ -33,43 +33,35 @@ export const backupsTestRestoreCommand: Command<TestApp, 'backups test-restore'>
   options,
 ) => {
   const check = options.parsed('check', 'a shell command', (text) => text.trim() || undefined);
-  const request = { ids, point: options.text('point'), check, isRecorded: options.flag('record') };
-  if (request.isRecorded && (ids.length > 0 || (request.point ?? 'latest') !== 'latest'))
+  const point = options.text('point');
+  const isRecorded = options.flag('record');
+  if (isRecorded && (ids.length > 0 || (point ?? 'latest') !== 'latest'))
     throw usageError('--record tests the newest backup, so no other can be named.');
   const connection = await app.connectAny();
   if (ids.length > 0 && connection.engine === 'restate')
     throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
-  if (ids.length > 0 && request.point !== undefined)
+  if (ids.length > 0 && point !== undefined)
     throw usageError('Specify either snapshots or a restore point, not both.');
   if (ids.length > 0 && check !== undefined)
     throw usageError('--check needs entries to read, so it applies only to a restore point.');
-  const test = (): Promise<TestOutcome> =>
-    connection.engine === 'restate'
-      ? testRestate(app, connection, request.point ?? 'latest', check)
-      : testNative(app, connection, request);
-  if (!request.isRecorded) return (await test()).exit;
+  const test = async (): Promise<TestOutcome> => {
+    if (connection.engine === 'restate') return await testRestate(app, connection, point ?? 'latest', check);
+    const isOfPoint =
+      point !== undefined ||
+      check !== undefined ||
+      (isRecorded && (await openPoints(connection).list(connection.cluster.clusterId)).length > 0);
+    if (isOfPoint) return await testPoint(app, connection, point ?? 'latest', check);
+    return await testSnapshots(app, connection, ids);
+  };
+  if (!isRecorded) return (await test()).exit;
   const schedule = { hasCheck: check !== undefined, everyMs: options.duration('scheduledEvery') };
   return await recordTest(app, connection, schedule, test);
 };
 
 type TestApp = Cli & Clusters & Servers & Files;
 
-interface TestRequest {
-  readonly ids: readonly string[];
-  readonly point: string | undefined;
-  readonly check: string | undefined;
-  readonly isRecorded: boolean;
-}
-
-async function testNative(app: TestApp, connection: Connection, request: TestRequest): Promise<TestOutcome> {
-  const { ids, point, check, isRecorded } = request;
-  const { logServers, clusterId } = connection.cluster;
-  const deps = { ...backupDeps(connection), logServers };
-  const isOfPoint =
-    point !== undefined ||
-    check !== undefined ||
-    (isRecorded && (await openPoints(connection).list(clusterId)).length > 0);
-  if (isOfPoint) return await testPoint(app, connection, point ?? 'latest', check);
+async function testSnapshots(app: TestApp, connection: Connection, ids: readonly string[]) {
+  const deps = { ...backupDeps(connection), logServers: connection.cluster.logServers };
   const into = await app.openThrowAwayMetaStore(connection.config);
   const result = await testRestore({ deps, into, clock: app.clock }, ids);
   app.out.result(result, () => toText(app, result));
@@ -149,6 +141,16 @@ async function knownLogs({ deps }: TestRestore): Promise<LogId[]> {
   return [...known].sort();
 }
 
+const NOT_RESTORED = {
+  generation: null,
+  version: null,
+  restored: false,
+  register: 'unknown',
+  behind: null,
+  segments: 0,
+  confirmed: 0,
+} as const;
+
 async function restoreLog(
   { deps, into, clock }: TestRestore,
   logId: LogId,
@@ -164,7 +166,7 @@ async function restoreLog(
         : `The snapshot of ${describeRef(found.ref)} cannot be used: ${found.problem}`;
     const kind = found === undefined ? ('behind' as const) : ('mismatch' as const);
     const named = found === undefined ? null : formatId(found.ref);
-    return { ...nothing(logId), id: named, problems: [{ kind, message }], durationMs: took() };
+    return { logId, id: named, ...NOT_RESTORED, problems: [{ kind, message }], durationMs: took() };
   }
   const { chain } = found.document;
   const restored = await restore(into, chain);
@@ -201,20 +203,6 @@ async function restore(into: MetaStore, chain: Chain): Promise<boolean> {
     });
   const back = await into.get(chain.logId);
   return back !== undefined && chainDigest(back) === chainDigest(chain);
-}
-
-function nothing(logId: LogId): Omit<RestoredLog, 'problems' | 'durationMs'> {
-  return {
-    logId,
-    id: null,
-    generation: null,
-    version: null,
-    restored: false,
-    register: 'unknown',
-    behind: null,
-    segments: 0,
-    confirmed: 0,
-  };
 }
 
 function decideVerdict(logs: readonly RestoredLog[]): TestRestoreResult['verdict'] {
@@ -273,17 +261,11 @@ function compareSegment(chain: Chain, segment: Segment, copies: readonly LogletS
   return [];
 }
 
-interface RegisterComparison {
-  readonly standing: RestoredLog['register'];
-  readonly behind: number | null;
-  readonly problems: RestoredLog['problems'];
-}
-
 /** Compares a snapshot with the current register. */
 async function compareWithRegister(
   { metaStore }: Pick<BackupDeps, 'metaStore'>,
   { logId, version, chain }: SnapshotDocument,
-): Promise<RegisterComparison> {
+): Promise<Pick<RestoredLog, 'behind' | 'problems'> & { readonly standing: RestoredLog['register'] }> {
   const register = await attempt(() => metaStore.get(logId));
   if (isPortError(register)) {
     const message = `The register of log ${logId} cannot be read: ${register.message}`;

@@ -2,6 +2,7 @@ import type { Cli, Clusters, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { logId } from '../../core/ids.ts';
+import { listOf } from '../../core/text.ts';
 import { backupDeps, dataDeps } from '../../engines/backups.ts';
 import {
   type BackupsVerifyResult,
@@ -71,14 +72,7 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
     text: `${stateOf(log)}; in the MetaStore: ${REGISTER[log.register]}`,
   }));
   const problems = result.logs.flatMap((log) => log.problems.map(({ id, message }) => `${id}: ${message}`));
-  const head = [
-    'log',
-    'snapshots',
-    'newest',
-    'MetaStore',
-    ...(options.flag('data') ? ['objects read'] : []),
-    '',
-  ];
+  const head = listOf('log', 'snapshots', 'newest', 'MetaStore', options.flag('data') && 'objects read', '');
   const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
   const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
   const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];

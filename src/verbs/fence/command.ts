@@ -15,16 +15,11 @@ import type { FencePlan } from './plan.ts';
 /** `fence`: moves servers that returned after a recovery to its generation, before any client can use them. */
 export const fenceCommand: Command<PlanApp, 'fence'> = async (app, _, options) => {
   const connection = await app.connect();
-  if (!options.flag('watch')) {
-    const plan = await planNow(connection);
-    return finishPlan(app, connection, { plan, kind: fenceKind }, options);
-  }
-  if (options.flag('apply'))
-    await confirmApply(app, connection.config.cluster, 'Every server that returns will be fenced.');
-  return watch(app, connection, {
-    everyMs: options.duration('every', { bare: SECOND_MS }) ?? 5_000,
-    apply: options.flag('apply'),
-  });
+  if (!options.flag('watch'))
+    return finishPlan(app, connection, { plan: await planNow(connection), kind: fenceKind }, options);
+  const apply = options.flag('apply');
+  if (apply) await confirmApply(app, connection.config.cluster, 'Every server that returns will be fenced.');
+  return watch(app, connection, { everyMs: options.duration('every', { bare: SECOND_MS }) ?? 5_000, apply });
 };
 
 async function planNow({ cluster }: Connection): Promise<FencePlan> {

@@ -1,14 +1,15 @@
 import { z } from 'zod';
+import type { Span } from '../../core/archive.ts';
 import { type Chain, findSegment, lastSegment } from '../../core/chain.ts';
 import {
   type Frozen,
   generationSchema,
   logIdSchema,
   logletIdSchema,
-  positionSchema,
   serverIdSchema,
+  spanSchema,
 } from '../../core/codec/common.ts';
-import { largest, smallest } from '../../core/compare.ts';
+import { grouped, largest, smallest } from '../../core/compare.ts';
 import type { Observation, ObservedServer } from '../../core/evidence.ts';
 import {
   compareGenerations,
@@ -16,7 +17,6 @@ import {
   FIRST_GENERATION,
   type Generation,
 } from '../../core/generation.ts';
-import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import { generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
 import { exportCommand } from '../../core/reconstruct/holdings.ts';
@@ -53,7 +53,7 @@ export const fencePlanSchema = z.strictObject({
       /**
        * The positions that the loglet holds and the log lacks. Absent once `log dismiss` has marked them as handled.
        */
-      entries: z.strictObject({ from: positionSchema, to: positionSchema }).exactOptional(),
+      entries: spanSchema.exactOptional(),
     }),
   ),
 });
@@ -82,8 +82,7 @@ interface FencePlanInput {
  * Finds the servers that are behind the cluster's generation, and the loglets outside the chain (protocol §5). Pure.
  */
 export function draftFence({ observation, clusterName }: FencePlanInput): Draft<FencePlan> {
-  const seen = generationsSeen(observation);
-  const generation = seen.generation ?? FIRST_GENERATION;
+  const { generation = FIRST_GENERATION, registered } = generationsSeen(observation);
   const retired = storesRetired(observation);
   const isOut = ({ serverId, answer }: ObservedServer) => {
     const stores = [...storesNamed(observation, serverId)];
@@ -93,7 +92,13 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
   };
   const servers = observation.servers.map((server) => describe(server, generation, isOut(server)));
   const quarantine = findQuarantine(observation);
-  const blocking = unfinished(observation, generation, seen.registered);
+  // Extending the fence of a recovery that stopped halfway would only block more servers.
+  const blocking = listOf(
+    observation.registerReadable &&
+      registered !== undefined &&
+      compareGenerations(registered, generation) < 0 &&
+      `The servers are at generation ${describeGeneration(generation)}, but the registers are at generation ${describeGeneration(registered)}, so a recovery is unfinished. Resume it, or run \`vlog-dr rebuild-metastore\` again.`,
+  );
   const body: Omit<FencePlan, 'planId' | 'decision' | 'actions'> = {
     schemaVersion: 1,
     kind: 'fence',
@@ -113,90 +118,59 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
   return { ...body, decision: isIdle ? 'nothing to do' : blocking.length > 0 ? 'refuse' : 'apply' };
 }
 
-/** Detects a recovery that stopped halfway. Extending its fence would only block more servers. */
-function unfinished(
-  { registerReadable }: Observation,
-  generation: Generation,
-  registered: Generation | undefined,
-): string[] {
-  return listOf(
-    registerReadable &&
-      registered !== undefined &&
-      compareGenerations(registered, generation) < 0 &&
-      `The servers are at generation ${describeGeneration(generation)}, but the registers are at generation ${describeGeneration(registered)}, so a recovery is unfinished. Resume it, or run \`vlog-dr rebuild-metastore\` again.`,
-  );
-}
-
 function describe(
-  { serverId, answer }: ObservedServer,
+  { serverId: id, answer }: ObservedServer,
   current: Generation,
   isGone: boolean,
 ): FencePlan['servers'][number] {
   switch (answer.kind) {
     case 'silent':
-      return isGone
-        ? { id: serverId, state: 'retired' }
-        : { id: serverId, state: 'silent', detail: answer.detail };
+      return isGone ? { id, state: 'retired' } : { id, state: 'silent', detail: answer.detail };
     case 'unadmitted':
       return isGone
-        ? { id: serverId, state: 'not admitted', detail: 'the server was permanently retired' }
-        : { id: serverId, state: 'not admitted' };
+        ? { id, state: 'not admitted', detail: 'the server was permanently retired' }
+        : { id, state: 'not admitted' };
     case 'other cluster':
-      return {
-        id: serverId,
-        state: 'other cluster',
-        detail: `it belongs to cluster ${answer.status.clusterId}`,
-      };
+      return { id, state: 'other cluster', detail: `it belongs to cluster ${answer.status.clusterId}` };
     case 'answered': {
       const { generation, retired } = answer.status;
       const held = generation && { generation };
-      if (retired) return { id: serverId, state: 'retired', ...held };
+      if (retired) return { id, state: 'retired', ...held };
       const behind = generation !== undefined && compareGenerations(generation, current) < 0;
-      return { id: serverId, state: behind ? 'behind' : 'current', ...held };
+      return { id, state: behind ? 'behind' : 'current', ...held };
     }
   }
 }
 
-interface Found {
-  readonly state: LogletState;
-  readonly holders: { readonly id: ServerId; readonly sealed: boolean }[];
-  /** The range from the first entry that any holder has to the position after the last. */
-  entries: { from: Position; to: Position } | undefined;
+function findQuarantine({ registers, servers }: Observation): FencePlan['quarantine'] {
+  const held = servers.flatMap(({ serverId, answer }) =>
+    answer.kind === 'answered' && !answer.offline && !answer.status.retired
+      ? answer.loglets.map((state) => ({ serverId, state }))
+      : [],
+  );
+  const byLog = grouped(held, ({ state }) => state.descriptor.logId);
+  return registers.flatMap(({ logId, chain }) =>
+    [...grouped(byLog.get(logId) ?? [], ({ state }) => state.descriptor.logletId)].flatMap(
+      ([logletId, copies]) => {
+        const [first] = copies;
+        const because = first && whyOutside(chain, first.state);
+        if (first === undefined || because === undefined) return [];
+        const { index } = first.state.descriptor;
+        const servers = copies.map((copy) => copy.serverId);
+        const open = copies.filter(({ state }) => !state.sealed).map((copy) => copy.serverId);
+        const entries = !chain.dismissed?.includes(logletId) && spanOfAll(copies.map(({ state }) => state));
+        return { logId, logletId, index, servers, open, because, ...(entries && { entries }) };
+      },
+    ),
+  );
 }
 
-function findQuarantine(observation: Observation): FencePlan['quarantine'] {
-  return observation.registers.flatMap(({ logId, chain }) => {
-    return [...foundIn(observation, logId).values()].flatMap((found) => {
-      const because = whyOutside(chain, found.state);
-      if (because === undefined) return [];
-      const { logletId, index } = found.state.descriptor;
-      const servers = found.holders.map((holder) => holder.id);
-      const open = found.holders.filter((holder) => !holder.sealed).map((holder) => holder.id);
-      const entries = chain.dismissed?.includes(logletId) ? undefined : found.entries;
-      return [{ logId, logletId, index, servers, open, because, ...(entries && { entries }) }];
-    });
-  });
-}
-
-function foundIn(observation: Observation, logId: LogId): Map<LogletId, Found> {
-  const all = new Map<LogletId, Found>();
-  for (const { serverId, answer } of observation.servers) {
-    if (answer.kind !== 'answered' || answer.offline || answer.status.retired) continue;
-    for (const state of answer.loglets) {
-      if (state.descriptor.logId !== logId) continue;
-      const found = all.get(state.descriptor.logletId) ?? { state, holders: [], entries: undefined };
-      found.holders.push({ id: serverId, sealed: state.sealed });
-      found.entries = widened(found.entries, state);
-      all.set(state.descriptor.logletId, found);
-    }
-  }
-  return all;
-}
-
-function widened(known: Found['entries'], { firstHeld, localTail }: LogletState): Found['entries'] {
-  if (firstHeld >= localTail) return known;
-  if (known === undefined) return { from: firstHeld, to: localTail };
-  return { from: smallest(firstHeld, known.from), to: largest(localTail, known.to) };
+/** The range from the first entry that any copy has to the position after the last. */
+function spanOfAll(copies: readonly LogletState[]): Span | undefined {
+  const used = copies.filter(({ firstHeld, localTail }) => firstHeld < localTail);
+  if (used.length === 0) return undefined;
+  const from = used.map(({ firstHeld }) => firstHeld).reduce(smallest);
+  return { from, to: used.map(({ localTail }) => localTail).reduce(largest) };
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import { type ChainIdentity, identityOf } from '../../core/chain.ts';
+import { canonicalJson } from '../../core/canonical.ts';
 import type { Frozen } from '../../core/codec/common.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
@@ -7,6 +7,7 @@ import type { ChainEvidence } from '../../core/evidence.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { fatalText } from '../../core/placement/text.ts';
+import { inflect, plural } from '../../core/text.ts';
 import type { MetaStoreAdmin, StartedMember } from '../../engines/metastore/admin.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
@@ -36,7 +37,7 @@ import {
   resultLines,
 } from '../rebuild-metastore/index.ts';
 import type { LogResult } from '../rebuild-metastore/native/schema.ts';
-import { draftForceNewCluster, type ForceNewClusterInput } from './plan.ts';
+import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
 /** A killed run can be resumed. A new run finds the earlier run's work either as evidence or as a serving cluster. */
@@ -48,10 +49,7 @@ function forceNewClusterSteps(
   const filling = {
     steps: hasRebuild ? rebuildSteps(plan.rebuild).steps : [],
     schema: logResultsSchema.readonly(),
-    run: async (
-      { cluster, journal, extra }: ForceNewClusterApply,
-      into: MetaStore,
-    ): Promise<readonly LogResult[]> => {
+    run: async ({ cluster, journal, extra }: ForceNewClusterApply, into: MetaStore) => {
       if (!hasRebuild) return [];
       await proveRegisters(plan.rebuild, into);
       const caches = [...(extra.caches ?? []), ...(chains.optional ?? [])];
@@ -93,8 +91,7 @@ async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Pr
     // This survivor was unreadable at planning time, so the plan does not depend on it.
     if (engine === undefined) continue;
     const found = await admin.read({ origin, name }, { runId: journal.runId });
-    const now = found.chains.map((chain) => describe(chain.logId, identityOf(chain)));
-    if (now.join() !== registers.map(({ logId, identity }) => describe(logId, identity)).join())
+    if (canonicalJson(identifyRegisters(found.chains)) !== canonicalJson(registers))
       throw refusal('E_PLAN_OUT_OF_DATE', {
         message: `The chains in ${name} have changed since the plan was made, so something is still writing to it.`,
         context: { survivor: name },
@@ -102,10 +99,6 @@ async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Pr
     chains.push(...found.chains.map((chain) => ({ source: 'metastore' as const, name, chain })));
   }
   return chains;
-}
-
-function describe(logId: string, { generation, version, digest }: ChainIdentity): string {
-  return `${logId} ${generation.number} ${generation.recoveryId} ${version} ${digest}`;
 }
 
 /**
@@ -189,7 +182,7 @@ function forceNewClusterText(plan: ForceNewClusterPlan): string {
     ...placementText(plan),
     ...plan.stale.map(
       ({ logId, knew, segmentsUnknown }) =>
-        `Stale: for log ${logId}, ${knew === null ? 'it has no chain' : `it holds version ${knew}`}; ${segmentsUnknown} segment${segmentsUnknown === 1 ? '' : 's'} that it lacks come${segmentsUnknown === 1 ? 's' : ''} from other evidence.`,
+        `Stale: for log ${logId}, ${knew === null ? 'it has no chain' : `it holds version ${knew}`}; ${plural(segmentsUnknown, 'segment')} that it lacks ${inflect(segmentsUnknown, 'comes', 'come')} from other evidence.`,
     ),
     ...reconcileText(plan),
     ...endingText(plan),
@@ -265,17 +258,16 @@ interface ForcedCluster {
 
 /** Formats the result of the run. */
 function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
+  const moved = result.moved.filter(({ movedTo }) => movedTo !== undefined);
+  const { product } = metaStoreTraits(plan.engine);
   const seconds = (result.durationMs / 1000).toFixed(1);
   return [
     `${plan.cluster.name} has a MetaStore again, after ${seconds} s${result.logs.length === 0 ? '' : `, as generation ${describeGeneration(plan.rebuild.generation)}`}.`,
     ...result.members.map(({ name, clientUrl, state }) => `Member ${name} at ${clientUrl}: ${state}`),
     ...resultLines(plan.rebuild, result.logs),
-    ...result.moved.flatMap(({ name, movedTo }) =>
-      movedTo === undefined
-        ? []
-        : [
-            `The old data of ${name} is kept in ${movedTo}; never start ${metaStoreTraits(plan.engine).product} on it again.`,
-          ],
+    ...moved.map(
+      ({ name, movedTo }) =>
+        `The old data of ${name} is kept in ${movedTo}; never start ${product} on it again.`,
     ),
   ].join('\n');
 }

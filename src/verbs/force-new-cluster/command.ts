@@ -28,12 +28,8 @@ export const forceNewClusterCommand: Command<PlanApp, 'force-new-cluster'> = asy
   const growTo = wantedMembers(options, admin);
   const stage = app.reporter.stage('inspecting copies of the surviving data');
   const given = survivorsIn(app, options);
-  const remains = await observeRemains({
-    cluster,
-    admin,
-    given,
-    extra: { ...extra, ...parseCheckTime(options) },
-  });
+  const checked = { ...extra, ...parseCheckTime(options) };
+  const remains = await observeRemains({ cluster, admin, given, extra: checked });
   stage.done(foundText(remains));
   requireEvidence(remains);
   const plan = planForceNewCluster({

@@ -39,14 +39,16 @@ export async function observeRemains({ cluster, admin, given, extra }: ObserveRe
   const serving = await servingCluster(cluster, admin, members);
   const survivors = await readSurvivors(admin, { members, serving }, given);
   const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : chooseSurvivor(survivors);
-  const into = registersFor(cluster, admin, { serving, chosen });
+  // Observe the registers as the plan will find them when it writes.
+  const opened = admin.kind !== 'file' && serving.length > 0 ? admin.registers(serving) : undefined;
+  const into = admin.kind === 'file' ? cluster.metaStore : (opened ?? asRegisters(chosen?.contents?.chains));
   try {
     const evidence = { ...extra, caches: [...(extra.caches ?? []), ...chainsOf(survivors)] };
-    const observation = await observe(cluster, evidence, into.registers);
+    const observation = await observe(cluster, evidence, into);
     const { kind: engine, controlledBy } = admin;
     return { engine, controlledBy, members, serving, survivors, chosen, observation };
   } finally {
-    await into.close();
+    await opened?.close();
   }
 }
 
@@ -73,12 +75,8 @@ async function servingCluster(
     ids.map(async (id) => {
       const group = serving.filter(({ clusterId }) => clusterId === id);
       const registers = admin.registers(group);
-      try {
-        const chains = await readRegisters(registers);
-        return { group, chains, generation: greatestGeneration(chains.map(({ generation }) => generation)) };
-      } finally {
-        await registers.close();
-      }
+      const chains = await readRegisters(registers).finally(() => registers.close());
+      return { group, chains, generation: greatestGeneration(chains.map(({ generation }) => generation)) };
     }),
   );
   groups.sort(
@@ -96,26 +94,11 @@ async function servingCluster(
 
 const NONE: Generation = { number: 0, recoveryId: recoveryId('00000000000000000000000000') };
 
-type Registers = Pick<MetaStore, 'list' | 'get'>;
-
-/** Returns a view of the registers as the plan will find them when it writes. */
-function registersFor(
-  { metaStore }: Cluster,
-  admin: MetaStoreAdmin,
-  { serving, chosen }: Pick<Remains, 'serving' | 'chosen'>,
-): { readonly registers: Registers; close(): Promise<void> } {
-  const close = async () => undefined;
-  if (admin.kind === 'file') return { registers: metaStore, close };
-  if (serving.length > 0) {
-    const registers = admin.registers(serving);
-    return { registers, close: () => registers.close() };
-  }
-  const chains = chosen?.contents?.chains ?? [];
-  const registers: Registers = {
+function asRegisters(chains: readonly Chain[] = []): Pick<MetaStore, 'list' | 'get'> {
+  return {
     list: async () => chains.map(({ logId }) => logId),
     get: async (logId) => chains.find((chain) => chain.logId === logId),
   };
-  return { registers, close };
 }
 
 /**

@@ -1,4 +1,4 @@
-import { identityOf } from '../../core/chain.ts';
+import { type Chain, identityOf } from '../../core/chain.ts';
 import { encodeConsent, hasConsent, listGiven } from '../../core/consent.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
@@ -54,14 +54,9 @@ export function draftForceNewCluster(
   const placement = placeMembers({ ...remains, growTo: input.growTo }, start);
   const placed = placedMembers(input, placement);
   const members = remains.members.map((member) => describeMember(member, serving));
-  const needs = [
-    ...new Set([
-      ...rebuild.logs.flatMap((log) => log.needs),
-      ...(mayServeElsewhere({ members, start }).length > 0
-        ? [encodeConsent({ kind: 'old-metastore-destroyed' })]
-        : []),
-    ]),
-  ];
+  const mayServe = mayServeElsewhere({ members, start }).length > 0;
+  const ofMembers = listOf(mayServe && encodeConsent({ kind: 'old-metastore-destroyed' }));
+  const needs = [...new Set([...rebuild.logs.flatMap((log) => log.needs), ...ofMembers])];
   const given = listGiven(consent);
   const isConsented =
     !hasConsent(needs, 'old-metastore-destroyed') || hasConsent(given, 'old-metastore-destroyed');
@@ -74,7 +69,9 @@ export function draftForceNewCluster(
     start,
     hands: controlledBy,
     members,
-    survivors: remains.survivors.map((one) => describeSurvivor(one, registersIn(one), one === chosen)),
+    survivors: remains.survivors.map((one) =>
+      describeSurvivor(one, identifyRegisters(one.contents?.chains), one === chosen),
+    ),
     stale: chosen === undefined ? [] : findStale(chosen, rebuild),
     // The token is unique to this recovery, so any member that has it was created by this recovery.
     token: `${cluster.id}-${recoveryId}`,
@@ -121,8 +118,8 @@ function decide(
   return start === 'running' && isIdle && additions.length === 0 ? 'nothing to do' : 'apply';
 }
 
-function registersIn({ contents }: FoundSurvivor): PlannedSurvivor['registers'] {
-  return (contents?.chains ?? []).map((chain) => ({ logId: chain.logId, identity: identityOf(chain) }));
+export function identifyRegisters(chains: readonly Chain[] = []): PlannedSurvivor['registers'] {
+  return chains.map((chain) => ({ logId: chain.logId, identity: identityOf(chain) }));
 }
 
 /** Counts, for each log, the segments that the evidence shows and the survivor does not know. */
@@ -139,6 +136,14 @@ type Body = Omit<ForceNewClusterPlan, 'planId' | 'actions' | 'problems' | 'assum
 
 /** Returns the problems that the operator should know about before confirming. */
 function findProblems(plan: Body): string[] {
+  const { start, members, serving, additions, survivors } = plan;
+  const { describeOldMember, describeAbandoned, replacementAdvice } = metaStoreTraits(plan.engine);
+  const placed = new Set([...serving, ...additions].map(({ name }) => name));
+  // These are only reported. If the cluster still has its majority, replacing one is routine etcd maintenance.
+  const missing = members.filter(
+    (one) => start === 'running' && one.state === 'silent' && !placed.has(one.name),
+  );
+  const abandoned = survivors.filter(({ otherKeys }) => start === 'empty' && otherKeys > 0);
   return [
     ...plan.rebuild.logs.flatMap((log) =>
       log.decision === 'refuse' || log.decision === 'left out'
@@ -148,34 +153,13 @@ function findProblems(plan: Body): string[] {
     ...problemsOfMaking(plan, plan.given),
     ...plan.members
       .filter(({ old }) => old)
-      .map(({ name, clientUrl, clusterId = '?' }) =>
-        metaStoreTraits(plan.engine).describeOldMember(`${name} at ${clientUrl}`, clusterId),
-      ),
-    ...missingMembers(plan),
-    ...abandonedKeys(plan),
+      .map(({ name, clientUrl, clusterId = '?' }) => describeOldMember(`${name} at ${clientUrl}`, clusterId)),
+    ...missing.map(
+      ({ name, clientUrl }) =>
+        `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, ${replacementAdvice}.`,
+    ),
+    ...abandoned.flatMap(({ name, otherKeys }) => describeAbandoned?.(name, otherKeys) ?? []),
   ];
-}
-
-function abandonedKeys({ engine, start, survivors }: Body): string[] {
-  const { describeAbandoned } = metaStoreTraits(engine);
-  if (describeAbandoned === undefined || start !== 'empty') return [];
-  return survivors.flatMap(({ name, otherKeys }) =>
-    otherKeys > 0 ? describeAbandoned(name, otherKeys) : [],
-  );
-}
-
-/**
- * Only reports unreachable members. If the cluster still has its majority, replacing one is routine etcd maintenance.
- */
-function missingMembers({ engine, start, members, serving, additions }: Body): string[] {
-  if (start !== 'running') return [];
-  const placed = new Set([...serving, ...additions].map(({ name }) => name));
-  const silent = members.filter(({ state, name }) => state === 'silent' && !placed.has(name));
-  const replace = metaStoreTraits(engine).replacementAdvice;
-  return silent.map(
-    ({ name, clientUrl }) =>
-      `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, ${replace}.`,
-  );
 }
 
 function listAssumptions({ engine, rebuild, start, members }: Body): readonly string[] {

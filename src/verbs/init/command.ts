@@ -2,9 +2,8 @@ import type { Cli, Command, Endpoints, Files } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
-import { initKubernetes } from './kubernetes.ts';
 import { initFromServer, initNew } from './native.ts';
-import { initRestate } from './restate.ts';
+import { initKubernetes, initRestate } from './restate.ts';
 
 /** `init`: writes a configuration file. It never overwrites one. */
 export const initCommand: Command<Cli & Files & Endpoints, 'init'> = async (app, _, options) => {

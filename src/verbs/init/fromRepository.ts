@@ -11,7 +11,7 @@ import { listOf, momentText } from '../../core/text.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
-import { listNodes } from './restateNodes.ts';
+import { listNodes } from './restate.ts';
 import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
 import { completeConfig, outputFile } from './write.ts';
 

@@ -3,9 +3,10 @@ import { type Options, usageError } from '../../cli/options.ts';
 import { type DraftCredentials, type DraftServer, draftConfig } from '../../config/draft.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import type { ServerId } from '../../core/ids.ts';
+import { plural } from '../../core/text.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { parseByServer } from './flags.ts';
 import { pathInConfig, writeConfig } from './write.ts';
@@ -28,11 +29,12 @@ export async function initNew(app: Cli & Files, options: Options<'init'>): Promi
   }));
   const written = await describeCluster(app, options, app.random.uuid(), logServers);
   const { file, cluster } = written;
-  app.out.result(written, () =>
-    [
-      `${file} describes the new cluster ${cluster.name}. Its id is ${cluster.id}.`,
-      'Next: start the MetaStore and the LogServers with this id, and admit each LogServer. See docs/operations/running-a-cluster.md.',
-    ].join('\n'),
+  const next =
+    'start the MetaStore and the LogServers with this id, and admit each LogServer. See docs/operations/running-a-cluster.md.';
+  app.out.result(
+    written,
+    () => `${file} describes the new cluster ${cluster.name}. Its id is ${cluster.id}.`,
+    next,
   );
   return EXIT.done;
 }
@@ -43,10 +45,8 @@ export async function initFromServer(
   options: Options<'init'>,
 ): Promise<ExitCode> {
   const urls = parseByServer(options, 'server', 'URL');
-  const address = await optionOrAnswer(app, options, {
-    name: 'address',
-    message: 'Address of any LogServer (http://HOST:PORT):',
-  });
+  const message = 'Address of any LogServer (http://HOST:PORT):';
+  const address = await optionOrAnswer(app, options, { name: 'address', message });
   const server = await app.openLogServer(address);
   const status = await server.status();
   const locations = await findServersInDescriptors(server);
@@ -66,19 +66,9 @@ export async function initFromServer(
   logServers.sort((a, b) => (a.id < b.id ? -1 : 1));
   const written = await describeCluster(app, options, status.clusterId, logServers);
   const { file, cluster } = written;
-  app.out.result(written, () =>
-    [
-      `${file} describes cluster ${cluster.name} with ${logServers.length} LogServers.`,
-      `Next: \`vlog-dr doctor --config ${shellText([file])}\``,
-    ].join('\n'),
-  );
+  const text = `${file} describes cluster ${cluster.name} with ${plural(logServers.length, 'LogServer')}.`;
+  app.out.result(written, () => text, nextCommand('doctor', '--config', file));
   return EXIT.done;
-}
-
-interface WrittenConfig {
-  readonly file: string;
-  readonly cluster: { readonly name: string; readonly id: string };
-  readonly logServers: readonly DraftServer[];
 }
 
 /** Asks for the MetaStore and the name if no flag gives them, and writes the file only if it is a valid configuration. */
@@ -87,12 +77,9 @@ async function describeCluster(
   options: Options<'init'>,
   id: string,
   logServers: readonly DraftServer[],
-): Promise<WrittenConfig> {
-  const answer = await optionOrAnswer(app, options, {
-    name: 'metastore',
-    message: `MetaStore (${METASTORE_FORMS}):`,
-  });
-  const metaStore = readMetaStore(answer);
+) {
+  const message = `MetaStore (${METASTORE_FORMS}):`;
+  const metaStore = readMetaStore(await optionOrAnswer(app, options, { name: 'metastore', message }));
   const name =
     options.text('name') ?? (await app.prompter.text({ message: 'Name of the cluster:', flag: '--name' }));
   const cluster = { name, id };

@@ -7,7 +7,7 @@ import { sameAddress } from '../../core/restate/setEvidence.ts';
 import { listOf } from '../../core/text.ts';
 import { parseByServer } from './flags.ts';
 import { listCredentials, readMetaStore } from './native.ts';
-import { parseAddress, parseRoutes, readTlsFiles } from './restateRoutes.ts';
+import { parseAddress, parseRoutes, readTlsFiles } from './restate.ts';
 import { outputFile, pathInConfig } from './write.ts';
 
 /** Lists the changes that make a saved configuration work on this machine. `access` is how it reached the repository. */

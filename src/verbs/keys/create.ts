@@ -1,7 +1,6 @@
 import { z } from 'zod';
 import type { Cli, Clusters, Command, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
-import type { AnyConfig } from '../../config/config.ts';
 import { draftKeys } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
@@ -26,7 +25,7 @@ export const keysCreateCommand: Command<KeysApp, 'keys create'> = async (app, _,
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
     throw usageError('The configuration already has keys. Use `vlog-dr keys rotate` to create the next one.');
-  const { key, file, configured } = await makeKey(app, config, options);
+  const { key, file, configured } = await makeKey(app, options);
   return print(app, { key, file }, [
     `Wrote the private key to ${file}. Keep a copy outside this cluster and its repository.`,
     '',
@@ -45,7 +44,7 @@ export const keysRotateCommand: Command<KeysApp, 'keys rotate'> = async (app, _,
   const trusted = config.repository?.keys?.trusted;
   if (trusted === undefined)
     throw usageError('The configuration has no key. Use `vlog-dr keys create` to create the first one.');
-  const { key, file, configured } = await makeKey(app, config, options);
+  const { key, file, configured } = await makeKey(app, options);
   const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --confirm\``);
   return print(app, { key, file }, [
     `Wrote the next private key to ${file}. Follow these steps in order:`,
@@ -69,7 +68,7 @@ async function createIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
     throw usageError(
       'The configuration already has recipients. Use `vlog-dr keys rotate --encryption` to create the next one.',
     );
-  const { key, file, configured } = await makeIdentity(app, config, options);
+  const { key, file, configured } = await makeIdentity(app, options);
   return print(app, { key, file }, [
     `Wrote the identity to ${file}. Encrypted backups cannot be read without it, so keep a copy outside this cluster and its repository.`,
     '',
@@ -88,7 +87,7 @@ async function rotateIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
     throw usageError(
       'The configuration has no recipients. Use `vlog-dr keys create --encryption` to create the first one.',
     );
-  const { key, file } = await makeIdentity(app, config, options);
+  const { key, file } = await makeIdentity(app, options);
   return print(app, { key, file }, [
     `Wrote the next identity to ${file}. Follow these steps in order:`,
     `1. Copy it to every machine, and append it to the old identity file: \`cat ${shellText([file])} >> ${shellText([identity])}\``,
@@ -97,40 +96,27 @@ async function rotateIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
   ]);
 }
 
-interface Made {
-  readonly key: string;
-  readonly file: string;
-  /**
-   * The path of `file` as the configuration should give it. It is relative if the file is inside the configuration's
-   * directory.
-   */
-  readonly configured: string;
-}
-
-async function makeKey(app: KeysApp, config: AnyConfig, options: KeyOptions): Promise<Made> {
+async function makeKey(app: KeysApp, options: KeyOptions) {
   const { key, pem } = PrivateKey.generate();
   const id = key.text.slice('ed25519:'.length, 'ed25519:'.length + 8);
-  return { key: key.text, ...(await writeSecret(app, config, options, [`repository-key-${id}.pem`, pem])) };
+  return { key: key.text, ...(await writeSecret(app, options, `repository-key-${id}.pem`, pem)) };
 }
 
 /** Writes the same file format as `age-keygen`. */
-async function makeIdentity(app: KeysApp, config: AnyConfig, options: KeyOptions): Promise<Made> {
+async function makeIdentity(app: KeysApp, options: KeyOptions) {
   const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
   const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
   const text = `# public key: ${recipient}\n${identity}\n`;
-  return { key: recipient, ...(await writeSecret(app, config, options, [name, text])) };
+  return { key: recipient, ...(await writeSecret(app, options, name, text)) };
 }
 
 /** Writes the file next to the configuration, unless `--out` gives another path. */
-async function writeSecret(
-  app: KeysApp,
-  config: AnyConfig,
-  options: KeyOptions,
-  [name, text]: readonly [name: string, text: string],
-): Promise<Omit<Made, 'key'>> {
+async function writeSecret(app: KeysApp, options: KeyOptions, name: string, text: string) {
+  const config = await app.anyConfig();
   const directory = app.absolute(config.file).replace(/[^/]*$/, '');
   const file = app.absolute(options.text('out') ?? directory + name);
   await app.writeNewText(file, text);
+  // The configuration should give a relative path if the file is inside its directory.
   return { file, configured: file.startsWith(directory) ? file.slice(directory.length) : file };
 }
 

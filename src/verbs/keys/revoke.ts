@@ -103,18 +103,13 @@ function storedBefore({ clock, reporter }: Cli, options: Options<'keys revoke'>)
   });
 }
 
-interface Staying {
-  /** The SHA-256 of each object, by name. */
-  readonly objects: Record<string, string>;
-  readonly unused: KeysRevoked['unused'];
-}
-
 /** Also includes the objects that earlier lists retained, because the key being revoked may have signed those lists. */
 export async function listRetained(
   signers: Pick<Signers, 'raw' | 'signed' | 'prefixes'>,
   revoked: string,
   before?: number,
-): Promise<Staying> {
+) {
+  // The SHA-256 of each object, by name.
   const objects: Record<string, string> = {};
   const unused: KeysRevoked['unused'] = [];
   for (const prefix of signers.prefixes)

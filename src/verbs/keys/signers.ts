@@ -55,13 +55,8 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
   const keys = configured === undefined ? { trusted: [] } : await readKeys(configured);
   const { recipients = [] } = configured ?? {};
   const signed = new SignedRepository(raw, keys);
-  return {
-    raw,
-    signed,
-    keys,
-    recipients,
-    prefixes: await listPrefixes(config, { raw, signed }, app.reporter),
-  };
+  const prefixes = await listPrefixes(config, { raw, signed }, app.reporter);
+  return { raw, signed, keys, recipients, prefixes };
 }
 
 type Views = Pick<Signers, 'raw' | 'signed'>;
@@ -119,11 +114,8 @@ const RESTATE_PREFIXES = ['restate/', 'restate-bases/', 'restate-records/', 'res
 export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) => {
   const signers = await openSigners(app);
   const result = await listKeys(signers);
-  app.out.result(
-    result,
-    () => textOf(app.out.table, result),
-    result.isSigned ? undefined : nextCommand('keys create'),
-  );
+  const next = result.isSigned ? undefined : nextCommand('keys create');
+  app.out.result(result, () => textOf(app.out.table, result), next);
   return result.isSigned && result.unused.length > 0 ? EXIT.attention : EXIT.done;
 };
 

@@ -2,7 +2,7 @@ import { type Command, confirmApply } from '../../cli/app.ts';
 import { parseLogId, usageError } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
-import { type Entry, lastSegment } from '../../core/chain.ts';
+import { lastSegment } from '../../core/chain.ts';
 import { describeEntry } from '../../core/codec/exportedEntry.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -16,7 +16,6 @@ import { currentRegister } from '../../engines/native/currentRegister.ts';
 import { openExport, type Written } from '../../engines/native/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/liveness.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
-import type { VirtualLog } from '../../log/client/virtualLog.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { holdingText, intervals } from '../../plans/text.ts';
 import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
@@ -73,43 +72,32 @@ export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = 
   const log = openLog(await app.connect(), parseLogId(name));
   const from = options.position('from') ?? (await log.chain()).trimPoint;
   const to = options.position('to');
-  const limit = options.count('limit', 1);
-  const request = { from, to, limit: limit ?? (app.flags.json ? JSON_LIMIT : undefined) };
+  const limit = options.count('limit', 1) ?? (app.flags.json ? JSON_LIMIT : Infinity);
   const entries: object[] = [];
   const lines = new LinePrinter((bytes) => app.out.bytes(bytes), options.flag('positions'));
-  // The entries before a failure are printed too.
-  const { next, unread } = await readTo(log, request, async (entry) => {
-    if (app.flags.json) entries.push(describeEntry(entry));
-    else await lines.print(entry);
-  }).finally(() => lines.flush());
+  const reading = log.readToEnd({ from, ...(to !== undefined && { to }) });
+  let next = from;
+  let unread: Unread | undefined;
+  try {
+    for (let taken = 0; taken < limit; taken += 1) {
+      const { done, value } = await reading.next();
+      if (done === true) {
+        unread = value;
+        break;
+      }
+      if (app.flags.json) entries.push(describeEntry(value));
+      else await lines.print(value);
+      next = value.position + 1n;
+    }
+  } finally {
+    // The entries before a failure are printed too.
+    await lines.flush();
+  }
   if (app.flags.json) app.out.result({ logId: name, from, next, unread: unread ?? null, entries }, () => '');
   if (unread === undefined) return EXIT.done;
   app.reporter.warn(`${unreadText(name, unread)} Run \`vlog-dr assess\` to see what to do.`);
   return EXIT.unreachable;
 };
-
-interface Request {
-  readonly from: bigint;
-  readonly to: bigint | undefined;
-  readonly limit: number | undefined;
-}
-
-/** Reads up to the requested end, or to the end of the log. */
-async function readTo(
-  log: VirtualLog,
-  { from, to, limit }: Request,
-  take: (entry: Entry) => Promise<void>,
-): Promise<{ next: bigint; unread?: Unread }> {
-  const reading = log.readToEnd({ from, ...(to !== undefined && { to }) });
-  let next = from;
-  for (let taken = 0; taken !== limit; taken += 1) {
-    const { done, value } = await reading.next();
-    if (done === true) return { next, ...(value && { unread: value }) };
-    await take(value);
-    next = value.position + 1n;
-  }
-  return { next };
-}
 
 /**
  * `log tail LOG`: prints the exclusive end of the log. It changes nothing, so without the sequencer it prints only a
@@ -194,10 +182,7 @@ export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [nam
 export const logDismissCommand: Command<PlanApp, 'log dismiss'> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const connection = await app.connect();
-  const id = options.text('loglet');
-  const plan = await planDismiss(connection.cluster, {
-    logId,
-    ...(id !== undefined && { logletId: logletId(id) }),
-  });
+  const id = options.parsed('loglet', 'a loglet', logletId);
+  const plan = await planDismiss(connection.cluster, { logId, logletId: id });
   return finishPlan(app, connection, { plan, kind: dismissKind }, options);
 };

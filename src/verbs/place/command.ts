@@ -21,7 +21,6 @@ import {
   grownTo,
   mergeFatal,
   type PlacedLogletReport,
-  type PlacedMember,
   type PlaceReport,
   SHOWN_LEVELS,
 } from '../../core/placement/members.ts';
@@ -36,7 +35,8 @@ import {
   toleratedHostLoss,
   toleratedQuorumLoss,
 } from '../../core/placement/tolerance.ts';
-import { listOf } from '../../core/text.ts';
+import { inflect, listOf } from '../../core/text.ts';
+import type { Connection } from '../../engines/connection.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { askAll } from '../../log/askAll.ts';
 import type { LogletPolicy } from '../../log/client/context.ts';
@@ -49,13 +49,18 @@ import { findVoters } from './voters.ts';
  * given by `--lose` and `tolerate`, and with 3 otherwise.
  */
 export const placeCommand: Command<Cli & Clusters, 'place'> = async (app, _, options) => {
-  const { cluster, config } = await app.connect();
+  const report = placeReport(await observePlacement(await app.connect(), options));
+  app.out.result(report, () => placeText(report, app.out.isVerbose));
+  return report.verdict === 'ok' ? EXIT.done : EXIT.attention;
+};
+
+async function observePlacement({ cluster, config }: Connection, options: Options<'place'>) {
   const { configured, voters, problems: uncounted } = await findVoters(config, cluster.metaStore);
   const locations = [...config.logServers, ...configured].flatMap(({ location }) => location ?? []);
   const growTo = options.count('growTo', 1);
   const members = growTo === undefined ? voters : grownTo(configured, growTo, locations);
   const { chains, problems } = await readChains(cluster);
-  const report = placeReport({
+  return {
     cluster: { id: cluster.clusterId, name: cluster.name },
     metaStore: { kind: cluster.metaStore.description.kind, members },
     universe: config.logServers,
@@ -63,11 +68,11 @@ export const placeCommand: Command<Cli & Clusters, 'place'> = async (app, _, opt
     chains,
     problems: [...problems, ...(growTo === undefined ? uncounted : [])],
     asked: lossesIn(options, [...config.logServers, ...configured, ...members]),
-    ...(config.tolerate && { tolerance: config.tolerate }),
-  });
-  app.out.result(report, () => placeText(report, app.out.isVerbose));
-  return report.verdict === 'ok' ? EXIT.done : EXIT.attention;
-};
+    tolerance: config.tolerate,
+  };
+}
+
+type PlaceInput = Awaited<ReturnType<typeof observePlacement>>;
 
 interface KnownChain {
   readonly chain: Chain;
@@ -147,19 +152,9 @@ function wholeName(level: Level, name: string, placed: readonly Placed[]): strin
   throw usageError(`There is no ${level} ${name}. Known: ${known.join(', ') || 'none'}.`);
 }
 
-interface PlaceInput {
-  readonly cluster: PlaceReport['cluster'];
-  readonly metaStore: { readonly kind: string; readonly members: readonly PlacedMember[] };
-  readonly universe: readonly PlacedServer[];
-  readonly policy: LogletPolicy;
-  readonly chains: readonly KnownChain[];
-  /** Complete sentences that describe what could not be examined. */
-  readonly problems: readonly string[];
-  readonly asked: readonly Loss[];
-  readonly tolerance?: Tolerance;
-}
-
 type NotSurvived = PlaceReport['notSurvived'][number];
+type Cost = NotSurvived['what'];
+type About = Omit<Subject, 'loglet'>;
 
 /** Determines which losses the cluster survives with its current placement. Pure. */
 function placeReport(input: PlaceInput): PlaceReport {
@@ -177,6 +172,7 @@ function placeReport(input: PlaceInput): PlaceReport {
     loglet,
   }));
   if (fresh !== undefined && subjects.length === 0) subjects.push({ of: 'a new loglet', loglet: fresh });
+  const placeless = metaStore.members.filter(({ location }) => location === undefined).map(({ id }) => id);
   const notSurvived = [
     ...(isAsked ? findNotSurvived(input, subjects, lost) : []),
     ...(tolerance === undefined ? [] : notTolerated(input, subjects, tolerance)),
@@ -198,15 +194,15 @@ function placeReport(input: PlaceInput): PlaceReport {
       segmentsAtRisk: isAsked ? segmentsAtRisk(chain, lost) : [],
     })),
     notSurvived,
-    problems: [...input.problems, ...placeless(metaStore.members), ...describeUnexamined(onEnsemble)],
+    problems: listOf(
+      ...input.problems,
+      placeless.length > 0 &&
+        `No location is configured for MetaStore ${inflect(placeless.length, 'member')} ${placeless.join(', ')}, so it is unknown how the loss of a zone or a region affects ${inflect(placeless.length, 'it', 'them')}.`,
+      onEnsemble.length > 0 &&
+        `The placement of ${logsText(onEnsemble.map(({ chain }) => chain.logId))} was not checked, because ZooKeeper places its own replicas.`,
+    ),
     verdict: notSurvived.length === 0 ? 'ok' : 'attention',
   };
-}
-
-function describeUnexamined(onEnsemble: readonly KnownChain[]): string[] {
-  if (onEnsemble.length === 0) return [];
-  const logs = logsText(onEnsemble.map(({ chain }) => chain.logId));
-  return [`The placement of ${logs} was not checked, because ZooKeeper places its own replicas.`];
 }
 
 interface Subject {
@@ -285,12 +281,7 @@ function findNotSurvived(
   subjects: readonly Subject[],
   lost: ReadonlySet<ServerId>,
 ): NotSurvived[] {
-  const failure = (about: Omit<Subject, 'loglet'>, what: NotSurvived['what']) => ({
-    ...about,
-    what,
-    losses: asked,
-    tolerated: false,
-  });
+  const failure = (about: About, what: Cost) => ({ ...about, what, losses: asked, tolerated: false });
   const quorum = quorumAfter(metaStore.members, asked);
   const risks = chains.filter(({ chain }) => segmentsAtRisk(chain, lost).length > 0);
   return listOf(
@@ -308,11 +299,7 @@ function notTolerated(
   subjects: readonly Subject[],
   tolerance: Tolerance,
 ): NotSurvived[] {
-  const failure = (
-    about: Omit<Subject, 'loglet'>,
-    what: NotSurvived['what'],
-    losses: readonly Loss[] | undefined,
-  ) =>
+  const failure = (about: About, what: Cost, losses: readonly Loss[] | undefined) =>
     losses === undefined
       ? []
       : [{ ...about, what, losses: losses.filter(({ names }) => names.length > 0), tolerated: true }];
@@ -322,13 +309,5 @@ function notTolerated(
       ...failure(about, 'data', toleratedDataLoss(loglet, tolerance)),
       ...failure(about, 'appends', toleratedHostLoss(loglet, tolerance)),
     ]),
-  ];
-}
-
-function placeless(members: readonly PlacedMember[]): string[] {
-  const unknown = members.filter(({ location }) => location === undefined).map(({ id }) => id);
-  if (unknown.length === 0) return [];
-  return [
-    `No location is configured for MetaStore ${unknown.length === 1 ? 'member' : 'members'} ${unknown.join(', ')}, so it is unknown how the loss of a zone or a region affects ${unknown.length === 1 ? 'it' : 'them'}.`,
   ];
 }

@@ -48,9 +48,7 @@ function metaStoreText({ metaStore }: PlaceReport): string[] {
   const answer = { kept: 'keeps its majority', lost: 'LOSES ITS MAJORITY', unknown: 'MAJORITY UNKNOWN' };
   return [
     `MetaStore ${kind}: ${names.join(', ')}`,
-    ...(quorum === null
-      ? [`  loses its majority with the loss of: ${fatalText(fatal)}`]
-      : [`  ${answer[quorum]}`]),
+    quorum === null ? `  loses its majority with the loss of: ${fatalText(fatal)}` : `  ${answer[quorum]}`,
   ];
 }
 

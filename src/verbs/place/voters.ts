@@ -4,6 +4,7 @@ import { ignorePortError } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { PlacedMember } from '../../core/placement/members.ts';
+import { listOf } from '../../core/text.ts';
 import { listVoters } from '../../core/voters.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 
@@ -45,12 +46,10 @@ export async function findVoters(config: Config, metaStore: Pick<MetaStore, 'hea
       ...configured.filter((member) => !uncounted.includes(member)),
       ...unconfigured.map(({ id }) => ({ id, exists: true })),
     ],
-    problems:
-      uncounted.length === 0
-        ? []
-        : [
-            `The MetaStore's majority is counted without ${names}, which cannot vote. \`vlog-dr assess\` says why.`,
-          ],
+    problems: listOf(
+      uncounted.length > 0 &&
+        `The MetaStore's majority is counted without ${names}, which cannot vote. \`vlog-dr assess\` says why.`,
+    ),
   };
 }
 

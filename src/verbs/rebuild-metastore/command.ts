@@ -22,15 +22,12 @@ export const rebuildMetastoreCommand: Command<PlanApp, 'rebuild-metastore'> = as
   const { extra, into } = await openEvidence(app, connection, evidence);
   const stage = app.reporter.stage('querying every server');
   const observation = await observe(cluster, { ...extra, ...parseCheckTime(options) }, into);
-  stage.done(`${answering(observation)} of ${observation.servers.length} answer`);
+  const answering = observation.servers.filter(({ answer }) => answer.kind === 'answered' && !answer.offline);
+  stage.done(`${answering.length} of ${observation.servers.length} answer`);
   requireEvidence(observation);
   requireRegisters(app, observation, options);
   const consent = consentFrom(options, logsIn(observation));
-  assertKnownLogs(observation, [
-    ...consent.acceptLoss,
-    ...consent.acceptUnproven,
-    ...(consent.chosenSides?.keys() ?? []),
-  ]);
+  assertKnownLogs(observation, consent);
   const plan = planRebuild({
     observation,
     clusterName: cluster.name,
@@ -49,14 +46,14 @@ export function consentFrom(options: Options<'rebuild-metastore'>, logs: readonl
     acceptUnproven: acceptedLogs(options.texts('acceptUnproven'), logs),
     oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),
     repositoryDestroyed: options.flag('repositoryDestroyed'),
-    ...(options.texts('chooseSide').length > 0 && { chosenSides: chosenSides(options.texts('chooseSide')) }),
+    ...(options.texts('chooseSide').length > 0 && { chosenSides: chosenSides(options.list('chooseSide')) }),
   };
 }
 
 /** Parses values such as `1=LOGLET`. Several may be joined by commas. */
 function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
   const chosen = new Map<LogId, LogletId>();
-  for (const text of given.flatMap((one) => one.split(','))) {
+  for (const text of given) {
     const [log = '', loglet = '', ...rest] = text.split('=');
     if (loglet === '' || rest.length > 0)
       throw usageError(
@@ -90,17 +87,14 @@ function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }
 }
 
 /** Rejects a consent for an unknown log, because the operator must have meant another one. */
-function assertKnownLogs(observation: Observation, named: readonly LogId[]): void {
+function assertKnownLogs(observation: Observation, consent: Consent): void {
+  const named = [...consent.acceptLoss, ...consent.acceptUnproven, ...(consent.chosenSides?.keys() ?? [])];
   const known = new Set(logsIn(observation));
   const unknown = named.filter((id) => !known.has(id));
   if (unknown.length === 0) return;
   throw refusal('E_UNKNOWN_LOG', {
     message: `A risk was accepted for log ${unknown.join(', ')}, but no such log is known.`,
   });
-}
-
-function answering({ servers }: Observation): number {
-  return servers.filter(({ answer }) => answer.kind === 'answered' && !answer.offline).length;
 }
 
 function requireEvidence(observation: Observation): void {

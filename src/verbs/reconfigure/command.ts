@@ -3,7 +3,8 @@ import { type Options, replicationIn, usageError } from '../../cli/options.ts';
 import type { Config } from '../../config/config.ts';
 import type { Segment } from '../../core/chain.ts';
 import { logletKindSchema } from '../../core/codec/common.ts';
-import { type Durability, describeDurability, parseDurability } from '../../core/durability.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { describeDurability, parseDurability } from '../../core/durability.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
@@ -28,22 +29,21 @@ export const reconfigureCommand: Command<PlanApp, 'reconfigure'> = async (app, n
     const replication = replicationIn(options);
     const servers = options.list('servers');
     const request = { ...(replication && { replication }), ...(servers.length > 0 && { servers }) };
-    return endLog(app, connection, { logs: names, command: 'reconfigure', request }, options);
+    return endLog(app, connection, names, { command: 'reconfigure', request }, options);
   }
   checkPolicy(wish, connection.config);
-  const request = {
-    names,
-    kind: reconfigureKind,
-    isAsRequested: (last: Segment) => matchesRequest(toPlacement(last), wish),
-  };
+  const isAsRequested = (last: Segment) => matchesRequest(toPlacement(last), wish);
+  const request = { names, kind: reconfigureKind, isAsRequested };
   return planForLogs(app, connection, request, options, async (cluster, log) => {
     const state = await observeReconfigure(cluster, log, wish);
     return planReconfigure({ cluster: { id: cluster.clusterId, name: cluster.name }, state, wish });
   });
 };
 
+const POLICIES = 'all, majority, count:K, spread:zone=Z,copies=K, any-of:a+b,a+c or {zone: Z, node: K}';
+
 function parseRequest(options: Options<'reconfigure'>): RequestedChange {
-  const durability = readDurability(options.text('durability'));
+  const durability = options.parsed('durability', POLICIES, parseDurability);
   const nodesetSize = options.count('nodesetSize', 1);
   const servers = options.servers('servers');
   const exclude = options.servers('exclude');
@@ -54,8 +54,7 @@ function parseRequest(options: Options<'reconfigure'>): RequestedChange {
     );
   return {
     ...layout,
-    ...(durability && { durability }),
-    ...(nodesetSize !== undefined && { nodesetSize }),
+    ...omitUndefined({ durability, nodesetSize }),
     ...(servers.length > 0 && { servers }),
     ...(exclude.length > 0 && { exclude }),
   };
@@ -89,14 +88,5 @@ function checkPolicy({ durability, nodesetSize = 0, servers = [] }: RequestedCha
   if (found === undefined) return;
   throw usageError(
     `With the policy ${describeDurability(durability)}, a loglet on ${found.nodeset.join(', ')} would not survive the loss of ${describeLosses(found.losses)}, which the configuration requires it to survive.`,
-  );
-}
-
-function readDurability(text: string | undefined): Durability | undefined {
-  if (text === undefined) return undefined;
-  const durability = parseDurability(text);
-  if (durability !== undefined) return durability;
-  throw usageError(
-    `--durability takes all, majority, count:K, spread:zone=Z,copies=K, any-of:a+b,a+c or {zone: Z, node: K}, not ${JSON.stringify(text)}.`,
   );
 }

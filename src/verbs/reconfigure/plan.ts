@@ -11,7 +11,7 @@ import {
   versionSchema,
 } from '../../core/codec/common.ts';
 import { type NodesetMember, sameDurability } from '../../core/durability.ts';
-import type { ClusterId, ServerId } from '../../core/ids.ts';
+import type { ClusterId } from '../../core/ids.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { byName } from '../../core/logNames.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
@@ -93,7 +93,12 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
   const durability = isHosted(wish) ? successor?.durability : wish.durability;
   const prepare =
     durability !== undefined && !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
-  const problems = findProblems(state, sealable, wouldSettle);
+  const problems = listOf(
+    !sealable &&
+      last.loss === undefined &&
+      `Loglet ${last.logletId} cannot be sealed. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}. To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
+    state.problem,
+  );
   return {
     schemaVersion: 1,
     kind: 'reconfigure',
@@ -118,20 +123,6 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
     prepare,
     ...(successor && { successor }),
   };
-}
-
-function findProblems(
-  { chain, problem }: ReconfigureState,
-  sealable: boolean,
-  wouldSettle: readonly (readonly ServerId[])[],
-): string[] {
-  const { logletId, loss } = lastSegment(chain);
-  return listOf(
-    !sealable &&
-      loss === undefined &&
-      `Loglet ${logletId} cannot be sealed. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}. To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
-    problem,
-  );
 }
 
 /** Formats a reconfiguration plan for the operator to review. */
@@ -168,18 +159,8 @@ export function reconfigureSummary({ decision, successor, last, problems }: Reco
 }
 
 /** Whether a loglet has the requested kind, servers and durability policy. */
-export function matchesRequest(
-  actual: Placement,
-  {
-    kind,
-    stripes,
-    separateNodesets = false,
-    servers,
-    exclude = [],
-    durability,
-    nodesetSize,
-  }: ReconfigurePlan['wish'],
-): boolean {
+export function matchesRequest(actual: Placement, request: ReconfigurePlan['wish']): boolean {
+  const { kind, stripes, separateNodesets = false, servers, exclude = [], durability, nodesetSize } = request;
   const { nodeset, logletKind = 'native' } = actual;
   const groups = replicaGroups(nodeset);
   const members = nodeset.map((member) => member.serverId);

@@ -10,8 +10,8 @@ import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { planRepair, repairKind } from './native/apply.ts';
 import { planCopies, restateRepairKind } from './restate/apply.ts';
+import { readDirectories } from './restate/nodeSteps.ts';
 import { examineCopies } from './restate/observe.ts';
-import { readDirectories } from './restate/readmit.ts';
 
 /** `repair`: restores missing and damaged copies from intact ones. */
 export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options) => {
@@ -27,12 +27,8 @@ export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options)
   const bandwidth = options.size('bandwidth', { bare: MIB, least: MIB });
   // A plan holds only whole numbers. Rounding down keeps the rate within the limit.
   const bandwidthMiB = bandwidth === undefined ? undefined : Math.floor(bandwidth / MIB);
-  const plan = planRepair({
-    cluster: { id, name },
-    observed,
-    replace: options.servers('replace'),
-    ...(bandwidthMiB !== undefined && { bandwidthMiB }),
-  });
+  const replace = options.servers('replace');
+  const plan = planRepair({ cluster: { id, name }, observed, replace, bandwidthMiB });
   if (plan.decision === 'refuse') await assertCurrent(connection.cluster, { seen: observed.observation });
   return finishPlan(app, connection, { plan, kind: repairKind }, options);
 };

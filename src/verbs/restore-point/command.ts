@@ -4,11 +4,11 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
 import { durationText, momentText } from '../../core/text.ts';
-import type { Connection, RestateConnection } from '../../engines/connection.ts';
-import { restateDeps } from '../../engines/connection.ts';
+import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
 import { type VerifiedPoint, verifyPoint } from '../../engines/native/observePoint.ts';
 import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { openPoints, restatePoint } from '../../engines/restorePoints.ts';
+import { secondsSince } from '../../plans/text.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import { pickPoint, unknownPoint } from '../../repository/restorePoints.ts';
 import { retry } from '../../system/retry.ts';
@@ -26,11 +26,8 @@ export const restorePointCreateCommand: Command<PointApp, 'restore-point create'
 ) => {
   const name = nameIn(options);
   const created = await createPoint(app, await app.connectAny({ create: true }), name);
-  app.out.result(
-    created,
-    () => pointCreatedText(created),
-    nextCommand('restore-point verify', created.name ?? created.id),
-  );
+  const next = nextCommand('restore-point verify', created.name ?? created.id);
+  app.out.result(created, () => pointCreatedText(created), next);
   return EXIT.done;
 };
 
@@ -69,8 +66,7 @@ function nameIn(options: Options<'restore-point create'>): string | undefined {
   const name = options.text('name');
   if (name === 'latest')
     throw usageError('--name cannot be `latest`, because that word always selects the newest restore point.');
-  const parsed = pointNameSchema.optional().safeParse(name);
-  if (parsed.success) return name;
+  if (pointNameSchema.optional().safeParse(name).success) return name;
   throw usageError(
     `--name must be a letter followed by letters, digits, dots, dashes or underscores, with at most 64 characters, not ${JSON.stringify(name)}.`,
   );
@@ -82,7 +78,7 @@ export const restorePointListCommand: Command<PointApp> = async (app) => {
   const now = app.clock.now();
   const points = (await held.list()).map(({ key: _, ...ref }) => ({
     ...ref,
-    ageSeconds: Math.max(0, Math.round((now - ref.at) / 1_000)),
+    ageSeconds: secondsSince(ref.at, now),
   }));
   const { url: repository } = held.repository;
   app.out.result({ repository, points }, () => {

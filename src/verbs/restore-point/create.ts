@@ -31,11 +31,7 @@ export async function createPoint(
     : await createNative(app, connection, name);
 }
 
-async function createNative(
-  app: Cli & Servers,
-  connection: Connection,
-  name?: string,
-): Promise<PointCreated> {
+async function createNative(app: Cli, connection: Connection, name?: string): Promise<PointCreated> {
   const points = openPoints(connection);
   const data = await orInterrupted(app, prepareDataBackup(dataDeps(connection)));
   const deps = { ...data, points, writtenBy: `vlog-dr ${app.version}` };
@@ -64,33 +60,19 @@ async function createOfRestate(
   const { cluster, clock, reporter, config, random, partitionSnapshots } = connection;
   const repository = await withoutKnownDamage(points.repository, config.cluster.fingerprint);
   const stage = reporter.stage('pausing all logs');
-  const created = await createRestatePoint(
-    {
-      cluster,
-      clock,
-      reporter,
-      watch: () =>
-        app.startWatchdog([...RELEASE, '--config', config.file, ...(app.typed?.cluster.flat() ?? [])]),
-    },
-    {
-      points,
-      backups: setBackupDeps(connection).backups,
-      expected: config.cluster,
-      id: random.ulid(),
-      writtenBy: `vlog-dr ${app.version}`,
-      copying: {
-        cluster,
-        repository,
-        partitionSnapshots,
-        expected: config.cluster,
-        clock,
-        reporter,
-        writtenBy: `vlog-dr ${app.version}`,
-        signal: app.signal,
-      },
-      ...omitUndefined({ name, partitionSnapshots }),
-    },
-  );
+  const watch = () =>
+    app.startWatchdog([...RELEASE, '--config', config.file, ...(app.typed?.cluster.flat() ?? [])]);
+  const deps = { cluster, clock, reporter };
+  const owner = { expected: config.cluster, writtenBy: `vlog-dr ${app.version}` };
+  const request = {
+    ...owner,
+    points,
+    backups: setBackupDeps(connection).backups,
+    id: random.ulid(),
+    copying: { ...deps, ...owner, repository, partitionSnapshots, signal: app.signal },
+    ...omitUndefined({ name, partitionSnapshots }),
+  };
+  const created = await createRestatePoint({ ...deps, watch }, request);
   stage.done(`${created.logs.length} logs`);
   if (created.needsVolumes)
     reporter.note(

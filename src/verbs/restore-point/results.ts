@@ -77,11 +77,7 @@ export function pointCreatedText(point: PointCreated): string {
 /** `table` formats the columns to fit the terminal. */
 export function pointShownText(point: PointShown, table: Output['table']): string {
   const { at, cluster, engine, logs, pauseMs } = point;
-  const rows = logs.map(({ logId, from, end }) => [
-    logId,
-    from === undefined ? '' : String(from),
-    String(end),
-  ]);
+  const rows = logs.map(({ logId, from, end }) => [logId, String(from ?? ''), String(end)]);
   return [
     `${pointTitle(point)}, ${momentText(at)}`,
     `cluster ${cluster.name} (${engine}), appends paused for ${durationText(pauseMs)}`,

@@ -6,7 +6,9 @@ import type { LogId, ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
 import { listOf } from '../../core/text.ts';
 import { type Cluster, logContext, requireRegister } from '../../engines/native/cluster.ts';
+import { assertCurrent } from '../../engines/native/currentRegister.ts';
 import { assertNotAlive } from '../../engines/native/liveness.ts';
+import { observe } from '../../engines/native/observe.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';
 import { complete, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
@@ -14,8 +16,7 @@ import { encodeLogStep } from '../../plans/logSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner, type Step } from '../../plans/steps.ts';
 import { endingText, intervals, titleOf } from '../../plans/text.ts';
-import { observeRetire } from './observe.ts';
-import { draftRetire, losesMore, type RetirePlan } from './plan.ts';
+import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type RetirePlanInput } from './plan.ts';
 
 /**
  * Takes a server out of service (protocol §3). The store is retired before the chains record it. Otherwise, a later
@@ -192,3 +193,22 @@ function logText(log: RetirePlan['logs'][number]): string {
 }
 
 export const planRetire = planner(draftRetire, retireSteps);
+
+/**
+ * Observes the cluster for `planRetire`. A server that was removed from the configuration can still be named, if a
+ * loglet lists it.
+ */
+export async function observeRetire(
+  cluster: Cluster,
+  server: ServerId,
+  consent: RetireConsent,
+): Promise<RetirePlanInput> {
+  const observation = await observe(cluster);
+  if (!observation.servers.some((one) => one.serverId === server))
+    throw refusal('E_UNKNOWN_SERVER', {
+      message: `${server} is neither in the configuration nor named by any loglet.`,
+    });
+  // The plan counts only the entries of the register's chain, and the server may hold the other side of a fork.
+  await assertCurrent(cluster, { seen: observation, refusesForks: true });
+  return { observation, clusterName: cluster.name, server, consent };
+}

@@ -1,8 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { logId, serverId } from '../../core/ids.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
-import { planRetire, retireKind } from './apply.ts';
-import { observeRetire } from './observe.ts';
+import { observeRetire, planRetire, retireKind } from './apply.ts';
 
 /** `retire SERVER`: takes a server out of service so that later verdicts stay provable. */
 export const retireCommand: Command<PlanApp, 'retire'> = async (app, [server = ''], options) => {

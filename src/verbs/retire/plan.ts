@@ -6,14 +6,14 @@ import {
   generationSchema,
   logIdSchema,
   logletIdSchema,
-  positionSchema,
   serverIdSchema,
+  spanSchema,
   storeIdSchema,
 } from '../../core/codec/common.ts';
 import { planConsents } from '../../core/consent.ts';
 import { describeRule } from '../../core/durability.ts';
 import { canContinue, logServerRules } from '../../core/ensemble.ts';
-import type { Copy, Observation, ServerAnswer } from '../../core/evidence.ts';
+import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../core/evidence.ts';
 import { compareGenerations, describeGeneration } from '../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
@@ -46,7 +46,7 @@ export const retirePlanSchema = z.strictObject({
       inLastNodeset: z.boolean(),
       pendingIn: z.array(logletIdSchema),
       /** The positions of which no other reachable server has a copy. */
-      onlyHere: z.array(z.strictObject({ from: positionSchema, to: positionSchema })),
+      onlyHere: z.array(spanSchema),
     }),
   ),
 });
@@ -156,16 +156,12 @@ function viewLog(input: RetirePlanInput, chain: Chain, stores: readonly StoreId[
 
 /** Lists the loglets on this server that may still become the last loglet. */
 function pendingIn(observation: Observation, chain: Chain, server: ServerId): LogletId[] {
-  const pending = new Set<LogletId>();
-  for (const { answer } of observation.servers) {
-    if (answer.kind !== 'answered') continue;
-    for (const { descriptor } of answer.loglets) {
-      if (descriptor.logId !== chain.logId || descriptor.index <= lastSegment(chain).index) continue;
-      if (compareGenerations(descriptor.generation, chain.generation) < 0) continue;
-      if (descriptor.nodeset.some((member) => member.serverId === server)) pending.add(descriptor.logletId);
-    }
-  }
-  return [...pending].sort();
+  const pending = listLoglets(observation)
+    .map(({ descriptor }) => descriptor)
+    .filter(({ logId, index }) => logId === chain.logId && index > lastSegment(chain).index)
+    .filter(({ generation }) => compareGenerations(generation, chain.generation) >= 0)
+    .filter(({ nodeset }) => nodeset.some((member) => member.serverId === server));
+  return [...new Set(pending.map(({ logletId }) => logletId))].sort();
 }
 
 function onlyOn(input: RetirePlanInput, chain: Chain, segment: Segment): { from: Position; to: Position }[] {
@@ -235,9 +231,8 @@ function findBlockers(
 
 /** Lists the server's logs that have no register. Without a register, nothing shows where a log's other copies are. */
 function withoutRegister({ servers, registers }: Observation, server: ServerId): LogId[] {
-  const answer = servers.find(({ serverId }) => serverId === server)?.answer;
-  const used =
-    answer?.kind === 'answered' ? answer.loglets.filter((one) => one.activatedAt !== undefined) : [];
+  const own = listLoglets({ servers: servers.filter(({ serverId }) => serverId === server) });
+  const used = own.filter((one) => one.activatedAt !== undefined);
   const registered = new Set(registers.map(({ logId }) => logId));
   return [...new Set(used.map(({ descriptor }) => descriptor.logId))]
     .filter((id) => !registered.has(id))

@@ -21,19 +21,16 @@ export const sealCommand: Command<PlanApp, 'seal'> = async (app, names, options)
       ['metastoreDown'],
       'does not apply to Restate: a seal that cannot be recorded in the chain stops the log until the store is rebuilt',
     );
-    return endLog(app, connection, { logs: names, command: 'seal', request: {} }, options);
+    return endLog(app, connection, names, { command: 'seal', request: {} }, options);
   }
-  const loglet = options.text('loglet');
+  const loglet = options.parsed('loglet', 'a loglet', logletId);
   if (loglet !== undefined && new Set(names).size !== 1)
     throw usageError('--loglet requires exactly one log.');
   const request = { names, kind: sealKind };
   return planForLogs(app, connection, request, options, async (cluster, logId, logs) =>
     planSeal({
       cluster: { id: cluster.clusterId, name: cluster.name },
-      state: await observeSeal(cluster, {
-        logId,
-        ...(loglet !== undefined && { logletId: logletId(loglet) }),
-      }),
+      state: await observeSeal(cluster, { logId, logletId: loglet }),
       consent: {
         acceptLoss: acceptedLogs(options.texts('acceptLoss'), logs),
         metaStoreDown: options.flag('metastoreDown'),
@@ -46,11 +43,8 @@ export const sealCommand: Command<PlanApp, 'seal'> = async (app, names, options)
 export async function endLog(
   app: PlanApp,
   connection: RestateConnection,
-  {
-    logs,
-    command,
-    request,
-  }: { readonly logs: readonly string[] } & Pick<EndLogPlanInput, 'command' | 'request'>,
+  logs: readonly string[],
+  { command, request }: Pick<EndLogPlanInput, 'command' | 'request'>,
   options: Options<'seal' | 'reconfigure'>,
 ): Promise<ExitCode> {
   const log = theOnly(logs, options);

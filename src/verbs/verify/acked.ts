@@ -25,7 +25,9 @@ export async function verifyAcked(
   logId: LogId,
   entries: readonly AckedEntry[],
 ): Promise<AckedVerdict> {
-  const acked = inOrder(entries);
+  const acked = entries
+    .map((entry) => ({ position: BigInt(entry.position), sha256: entry.sha256 }))
+    .sort((a, b) => ascending(a.position, b.position));
   const lost: LostEntry[] = [];
   let trimmed = 0;
   let next = 0;
@@ -89,12 +91,6 @@ function toStop(error: unknown): Stop {
   }
 }
 
-function inOrder(entries: readonly AckedEntry[]): Acked[] {
-  return entries
-    .map((entry) => ({ position: BigInt(entry.position), sha256: entry.sha256 }))
-    .sort((a, b) => ascending(a.position, b.position));
-}
-
 /** One line of `acked.jsonl`: an append that was acknowledged to the load generator. */
 const ackedEntrySchema = z.object({
   position: z.string().regex(/^\d{1,19}$/),
@@ -119,15 +115,11 @@ export function parseAcked(text: string, file: string): Map<string, AckedEntry[]
     if (decoded.ok) return [decoded.value];
     const isTruncated = index > 0 && index === lines.length - 1 && !line.endsWith('}');
     if (isTruncated) return [];
-    throw badLine(file, index + 1);
+    throw new DrError('E_USAGE', {
+      message: `Line ${index + 1} of ${file} is not {"position", "sha256"}. Nothing was checked.`,
+      hint: 'Pass the file that `vlog-dr sandbox load` wrote.',
+      context: { file, line: index + 1 },
+    });
   });
   return grouped(entries, ({ log }) => log ?? '1');
-}
-
-function badLine(file: string, line: number): DrError {
-  return new DrError('E_USAGE', {
-    message: `Line ${line} of ${file} is not {"position", "sha256"}. Nothing was checked.`,
-    hint: 'Pass the file that `vlog-dr sandbox load` wrote.',
-    context: { file, line },
-  });
 }

@@ -52,13 +52,10 @@ async function verifyAll(app: Cli & Files & Clusters, options: Options<'verify'>
   const connection = await app.connectAny();
   if (connection.engine === 'restate')
     options.refuse(['apply'], 'does not apply to Restate, because recoveries do not freeze its logs');
+  const probe = options.flag('probe');
   const result =
     connection.engine === 'restate'
-      ? await verifyRestate({
-          deps: restateDeps(connection),
-          clock: connection.clock,
-          probe: options.flag('probe'),
-        })
+      ? await verifyRestate({ deps: restateDeps(connection), clock: connection.clock, probe })
       : await verify(connection.cluster, { release, acceptLoss: (logs) => acceptedLogs(losses, logs) });
   app.out.result(result, () => verifyText(result), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
@@ -233,12 +230,8 @@ async function checkOrigins(snapshots: Snapshots, log: LogState): Promise<Verify
     if (descriptor === undefined) return [];
     const extended = digests.get(nameOf(descriptor.generation, descriptor.chainVersion - 1));
     if (extended === undefined || extended === descriptor.chainDigest) return [];
-    return [
-      backupProblem(
-        log.logId,
-        `Segment ${index} was created from a version ${descriptor.chainVersion - 1} of the chain of log ${log.logId} that differs from the one in the repository.`,
-      ),
-    ];
+    const message = `Segment ${index} was created from a version ${descriptor.chainVersion - 1} of the chain of log ${log.logId} that differs from the one in the repository.`;
+    return backupProblem(log.logId, message);
   });
 }
 

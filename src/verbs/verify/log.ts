@@ -1,12 +1,12 @@
 import { positionsIn, type Span, within, without } from '../../core/archive.ts';
-import { type Chain, findSegment, type Segment } from '../../core/chain.ts';
+import { findSegment, type Segment } from '../../core/chain.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { isDescribedBy } from '../../core/descriptor.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../core/errors.ts';
 import { type ClusterState, findVerdict, type LogState } from '../../core/findings/clusterState.ts';
 import { lowerBound } from '../../core/findings/lastLoglet.ts';
-import type { Position } from '../../core/ids.ts';
+import type { LogId, Position } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../core/reconstruct/logletInfo.ts';
@@ -57,7 +57,7 @@ export async function verifyLog(
     total.bytes += compared.bytes;
     total.descriptors += info.copies.length;
     const listedAs = log.register && findSegment(log.register, info.logletId);
-    const archived = listedAs && log.register && (await verifyArchived(cluster, log.register, listedAs));
+    const archived = listedAs && (await verifyArchived(cluster, log.logId, listedAs));
     total.entries += archived?.entries ?? 0;
     total.bytes += archived?.bytes ?? 0;
     problems.push(...(archived?.problems ?? []));
@@ -157,11 +157,7 @@ function dataProblems(
 }
 
 /** Reports positions that are damaged on every reachable copy. An unreachable copy may still be intact. */
-function goneProblem(
-  where: string,
-  positions: Span[],
-  mayHave: readonly string[],
-): Pick<VerifyProblem, 'weighs' | 'kind' | 'message' | 'positions' | 'next'> {
+function goneProblem(where: string, positions: Span[], mayHave: readonly string[]): VerifyProblem {
   const what = `In ${where}, ${counted(positions)} cannot be read from any reachable server`;
   const isLost = mayHave.length === 0;
   return {
@@ -187,17 +183,9 @@ function descriptorProblems({ logId, register }: LogState, info: LogletInfo): Ve
   const differing = info.copies.filter(({ state }) => !isDescribedBy(segment, state.descriptor));
   if (differing.length === 0) return [];
   const servers = differing.map((copy) => copy.serverId);
-  return [
-    {
-      weighs: 'risk',
-      kind: 'descriptor',
-      logId,
-      logletId: info.logletId,
-      servers,
-      message: `The descriptor of ${info.logletId} on ${listed(servers)} does not match the register of log ${logId} for segment ${info.index}. These copies are not used.`,
-      next: nextCommand('assess'),
-    },
-  ];
+  const message = `The descriptor of ${info.logletId} on ${listed(servers)} does not match the register of log ${logId} for segment ${info.index}. These copies are not used.`;
+  const about = { logId, logletId: info.logletId, servers };
+  return [{ weighs: 'risk', kind: 'descriptor', ...about, message, next: nextCommand('assess') }];
 }
 
 /** A store that missed the end of a loglet serves fewer entries than it could, but no entry is lost. */
@@ -205,45 +193,24 @@ function openProblems({ logId }: LogState, info: LogletInfo): VerifyProblem[] {
   const open = liveMembers(info).filter((copy) => copy.state.close === undefined);
   if (open.length === 0) return [];
   const servers = open.map((copy) => copy.serverId);
-  return [
-    {
-      weighs: 'note',
-      kind: 'not closed',
-      logId,
-      logletId: info.logletId,
-      servers,
-      message: `${listed(servers)} ${servers.length === 1 ? 'does' : 'do'} not know that segment ${info.index} of log ${logId} has ended.`,
-      next: nextCommand('repair'),
-    },
-  ];
-}
-
-interface ArchivedCheck {
-  readonly problems: readonly VerifyProblem[];
-  readonly entries: number;
-  readonly bytes: number;
+  const message = `${listed(servers)} ${servers.length === 1 ? 'does' : 'do'} not know that segment ${info.index} of log ${logId} has ended.`;
+  const about = { logId, logletId: info.logletId, servers };
+  return [{ weighs: 'note', kind: 'not closed', ...about, message, next: nextCommand('repair') }];
 }
 
 /** Reads every object that the chain's manifest names, and checks it against its digest. */
-async function verifyArchived(
-  { archive }: Pick<Cluster, 'archive'>,
-  { logId }: Chain,
-  segment: Segment,
-): Promise<ArchivedCheck> {
+async function verifyArchived({ archive }: Cluster, logId: LogId, segment: Segment) {
   const { archive: place, index, logletId } = segment;
-  if (place === undefined) return { problems: [], entries: 0, bytes: 0 };
+  const result = { problems: [] as VerifyProblem[], entries: 0, bytes: 0 };
+  if (place === undefined) return result;
   const about = { logId, logletId } as const;
   const where = `segment ${index} of log ${logId}`;
   if (archive === undefined) {
     const message = `The entries of ${where} are in repository ${place.repositoryId}, but no repository is configured, so they are not verified.`;
-    return {
-      problems: [{ ...about, weighs: 'risk', kind: 'backup', message, next: null }],
-      entries: 0,
-      bytes: 0,
-    };
+    result.problems.push({ ...about, weighs: 'risk', kind: 'backup', message, next: null });
+    return result;
   }
   const manifest = await attempt(() => archive.manifestAt(logId, segment, place));
-  const result = { problems: [] as VerifyProblem[], entries: 0, bytes: 0 };
   const report = (spans: readonly Span[], error: PortError) =>
     result.problems.push({ ...about, ...toProblem(where, spans, error) });
   if (isPortError(manifest)) report(place.spans, manifest);
@@ -259,11 +226,7 @@ async function verifyArchived(
   return result;
 }
 
-function toProblem(
-  where: string,
-  spans: readonly Span[],
-  error: PortError,
-): Pick<VerifyProblem, 'weighs' | 'kind' | 'message' | 'positions' | 'next'> {
+function toProblem(where: string, spans: readonly Span[], error: PortError): VerifyProblem {
   const isLost = error.failure === 'corrupt' || error.failure === 'notFound';
   return {
     weighs: isLost ? 'loss' : 'risk',

@@ -4,9 +4,11 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { findingSchema, groupByCause, type WithCommand } from '../../core/findings/causes.ts';
 import type { FindingCode } from '../../core/findings/finding.ts';
 import { capital, logsText } from '../../core/logNames.ts';
-import { type Advice, folded, listOf } from '../../core/text.ts';
+import { type Advice, folded, listOf, plural } from '../../core/text.ts';
 import { intervals, SEVERITY_WORD } from '../../plans/text.ts';
 import type { ReportedFinding } from '../assess/result.ts';
+
+const spans = z.array(z.object({ from: positionSchema, to: positionSchema }));
 
 const problemSchema = z.object({
   /** `loss`: entries are gone, or one position holds two different entries. `risk`: nothing is lost yet. */
@@ -33,7 +35,7 @@ const problemSchema = z.object({
   logId: logIdSchema.exactOptional(),
   logletId: z.string().exactOptional(),
   servers: z.array(z.string()).exactOptional(),
-  positions: z.array(z.object({ from: positionSchema, to: positionSchema })).exactOptional(),
+  positions: spans.exactOptional(),
   next: z.string().nullable(),
 });
 
@@ -59,12 +61,7 @@ export const verificationSchema = z.object({
   /** The logs that a recovery had frozen, and that may now be trimmed and collected again. */
   released: z.array(logIdSchema),
   /** The losses that the operator accepted, as now recorded in the chains. */
-  accepted: z.array(
-    z.object({
-      logId: logIdSchema,
-      positions: z.array(z.object({ from: positionSchema, to: positionSchema })),
-    }),
-  ),
+  accepted: z.array(z.object({ logId: logIdSchema, positions: spans })),
 });
 
 export type VerifyProblem = WithCommand<typeof problemSchema>;
@@ -157,12 +154,12 @@ const LISTED = 50;
 
 /** Formats a summary of the data that was read, and the problems found. */
 export function verifyText(result: Verification): string {
-  const { checked, problems, released, accepted, cluster } = result;
+  const { problems, released, accepted, cluster } = result;
   const all = [...found(problems), ...problems.filter(({ code }) => code === undefined)];
   const shown = all.slice(0, LISTED);
   return listOf(
     `${cluster.name}: ${headline(result)}`,
-    ...(cluster.engine === 'restate' ? lookedFor(checked) : readText(checked)),
+    ...describeChecked(result),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
     released.length > 0 &&
@@ -175,20 +172,14 @@ export function verifyText(result: Verification): string {
   ).join('\n');
 }
 
-function readText(checked: Verification['checked']): string[] {
+function describeChecked({ cluster, checked }: Verification): string[] {
+  const places = `${checked.positions} positions of ${checked.segments} segments in ${plural(checked.logs, 'log')}`;
+  // Restate's log-servers report only which records they hold. Restate's own checksums protect the contents.
+  if (cluster.engine === 'restate') return [`Checked for every record on every reachable node: ${places}.`];
   return [
-    `Read ${checked.entries} entries (${sizeText(checked.bytes)}) of ${checked.copies} copies: ${placesText(checked)}.`,
+    `Read ${checked.entries} entries (${sizeText(checked.bytes)}) of ${checked.copies} copies: ${places}.`,
     `Compared: ${checked.descriptors} descriptors, ${checked.snapshots} snapshots.`,
   ];
-}
-
-/** Restate's log-servers report only which records they hold. Restate's own checksums protect the contents. */
-function lookedFor(checked: Verification['checked']): string[] {
-  return [`Checked for every record on every reachable node: ${placesText(checked)}.`];
-}
-
-function placesText({ positions, segments, logs }: Verification['checked']): string {
-  return `${positions} positions of ${segments} segments in ${logs} log${logs === 1 ? '' : 's'}`;
 }
 
 /** Groups the findings by cause, with the same wording and severity as in `assess`. */
@@ -200,14 +191,7 @@ function found(problems: readonly Problem[]): Shown[] {
           ? [{ ...one, code, severity, playbook: null }]
           : [],
       ),
-    ).map(({ code, severity, message, next }) => ({
-      weighs,
-      kind: 'finding' as const,
-      code,
-      severity,
-      message,
-      next,
-    })),
+    ).map((cause): Shown => ({ ...cause, weighs, kind: 'finding' })),
   );
 }
 

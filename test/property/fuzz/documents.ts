@@ -41,13 +41,11 @@ import {
   repositoryIdentitySchema,
   savedConfigSchema,
 } from '../../../src/repository/native/snapshots/format.ts';
-import { planAdmit } from '../../../src/verbs/admit/apply.ts';
-import { observeAdmit } from '../../../src/verbs/admit/observe.ts';
+import { observeAdmit, planAdmit } from '../../../src/verbs/admit/apply.ts';
 import { planFence } from '../../../src/verbs/fence/apply.ts';
 import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
 import { planRepair } from '../../../src/verbs/repair/native/apply.ts';
-import { planRetire } from '../../../src/verbs/retire/apply.ts';
-import { observeRetire } from '../../../src/verbs/retire/observe.ts';
+import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { type AnyPlan, decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { parseAcked } from '../../../src/verbs/verify/acked.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';

@@ -4,8 +4,7 @@ import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
 import { proveRegisters } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRetire } from '../../../src/verbs/retire/apply.ts';
-import { observeRetire } from '../../../src/verbs/retire/observe.ts';
+import { observeRetire, planRetire } from '../../../src/verbs/retire/apply.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 

@@ -6,14 +6,11 @@ import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { type Judged, judge } from '../../../engines/native/clusterState.ts';
-import { newestPoint } from '../newestPoint.ts';
+import { findUnrestorable, lastTestRestore, newestPoint } from '../restorable.ts';
 import type { Assessment } from '../result.ts';
-import { findUnrestorable, lastTestRestore } from '../testRestore.ts';
-import { findClusterLost } from './clusterLost.ts';
+import { findClusterLost, findRestoreAvailable, withUnfinishedRestore } from './clusterLost.ts';
 import { nextStep } from './nextStep.ts';
 import { assessData, buildReport } from './report.ts';
-import { findRestoreAvailable } from './restoreAvailable.ts';
-import { withUnfinishedRestore } from './unfinishedRestore.ts';
 
 /**
  * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration in

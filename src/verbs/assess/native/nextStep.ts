@@ -12,6 +12,7 @@ import { recoveryId, type ServerId } from '../../../core/ids.ts';
 import { byName } from '../../../core/logNames.ts';
 import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
+import { hasWork } from '../../../plans/plan.ts';
 import { planAdmit } from '../../admit/index.ts';
 import { planFence } from '../../fence/index.ts';
 import { isRebuildNeeded } from '../../rebuild-metastore/index.ts';
@@ -23,7 +24,7 @@ interface Proposal {
   readonly command: NextCommand;
 }
 
-type HasWork = (cluster: Cluster, state: ClusterState, proposal: Proposal) => boolean;
+type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => boolean;
 
 /**
  * The order in which commands are proposed. Each command depends on the results of the earlier ones.
@@ -42,12 +43,12 @@ type HasWork = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bo
  *
  * A command is proposed only if its plan would change something.
  */
-const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])[] = [
+const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] = [
   ['force-new-cluster', always],
   ['restore-point list', always],
   ['doctor', (_, __, { finding }) => BLOCK_ALL.has(finding.code)],
   ['admit', canAdmit],
-  ['fence', (cluster, { observation }) => isToDo(planFence({ observation, clusterName: cluster.name }))],
+  ['fence', (cluster, { observation }) => hasWork(planFence({ observation, clusterName: cluster.name }))],
   ['restore', always, '--to'],
   ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
@@ -68,10 +69,7 @@ const ORDER: readonly (readonly [verb: string, hasWork: HasWork, flag?: string])
 
 const DISPLACED: ReadonlySet<Finding['code']> = new Set(['BACKUP_DIFFERS', 'POSITIONS_REUSED']);
 
-const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set<Finding['code']>([
-  'WRONG_CLUSTER',
-  'METASTORE_ACCESS_FAILED',
-]);
+const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set(['WRONG_CLUSTER', 'METASTORE_ACCESS_FAILED']);
 
 /** Returns `null` if no command helps now: either servers must come back, or the loss is permanent. */
 export function nextStep(
@@ -84,16 +82,16 @@ export function nextStep(
     const command = severityOf(finding) === 'info' ? null : commandFor(finding);
     return command === null ? [] : [{ finding, command }];
   });
-  for (const [verb, hasWork, flag] of ORDER) {
+  for (const [verb, helps, flag] of ORDER) {
     const tried = new Set<string>();
     for (const proposal of proposals) {
       const { finding, command } = proposal;
       if (command.verb !== verb || (flag !== undefined && !command.args.includes(flag))) continue;
       if (tried.has(command.args.join())) continue;
       tried.add(command.args.join());
-      if (hasWork(cluster, state, proposal))
+      if (helps(cluster, state, proposal))
         return {
-          command: forAll(proposal, proposals, (one) => hasWork(cluster, state, one)),
+          command: forAll(proposal, proposals, (one) => helps(cluster, state, one)),
           playbook: finding.playbook ?? EXPLAINED[finding.code].playbook ?? null,
           because: finding.code,
         };
@@ -106,12 +104,12 @@ export function nextStep(
 function forAll(
   { finding, command }: Proposal,
   proposals: readonly Proposal[],
-  hasWork: (proposal: Proposal) => boolean,
+  helps: (proposal: Proposal) => boolean,
 ): NextCommand {
   const verb = verbFor({ ...finding, next: command });
   if (verb === undefined) return command;
   const same = proposals.filter(
-    (one) => verbFor({ ...one.finding, next: one.command }) === verb && hasWork(one),
+    (one) => verbFor({ ...one.finding, next: one.command }) === verb && helps(one),
   );
   return commandOn(verb, [...new Set(same.flatMap((one) => one.finding.logId ?? []))].sort(byName));
 }
@@ -120,17 +118,11 @@ function always(): boolean {
   return true;
 }
 
-function isToDo({ decision }: { readonly decision: string }): boolean {
-  return decision === 'apply';
-}
-
 function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: Proposal): boolean {
-  const [server] = finding.serverIds ?? [];
+  const server = finding.serverIds?.[0] as ServerId | undefined;
+  if (server === undefined) return false;
   const repositoryKnows = cluster.snapshots !== undefined && observation.repository === undefined;
-  return (
-    server !== undefined &&
-    isToDo(planAdmit({ observation, clusterName: cluster.name, server: server as ServerId, repositoryKnows }))
-  );
+  return hasWork(planAdmit({ observation, clusterName: cluster.name, server, repositoryKnows }));
 }
 
 /**
@@ -149,7 +141,7 @@ function canRelease(_: Cluster, state: ClusterState, { finding }: Proposal): boo
 function canRepair({ clusterId: id, name }: Cluster, observed: ClusterState, { command }: Proposal): boolean {
   const replace = (command.args.find((_, index, args) => args[index - 1] === '--replace')?.split(',') ??
     []) as ServerId[];
-  return isToDo(planRepair({ cluster: { id, name }, observed, replace }));
+  return hasWork(planRepair({ cluster: { id, name }, observed, replace }));
 }
 
 /**

@@ -14,18 +14,14 @@ import {
 } from '../../../core/findings/clusterState.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
 import { severityOf } from '../../../core/findings/findings.ts';
-import {
-  computeMargin,
-  type LastLoglet,
-  lowerBound,
-  type Margin,
-} from '../../../core/findings/lastLoglet.ts';
+import { computeMargin, type LastLoglet, lowerBound } from '../../../core/findings/lastLoglet.ts';
 import { lossNow } from '../../../core/findings/service.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { chainsOf } from '../../../core/reconstruct/order.ts';
 import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import type { Sequencers } from '../../../engines/native/clusterState.ts';
+import { secondsSince } from '../../../plans/text.ts';
 import { listStoredSegments } from '../../../repository/checks/dataCheck.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
@@ -130,10 +126,7 @@ function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['seg
   const responders = findResponders(log, logletId);
   const later = findLaterCopies(log, logletId);
   const { kind = 'native', sequencer } = findLoglet(log, logletId)?.descriptor ?? {};
-  const margin: Margin =
-    durability === undefined
-      ? { sealable: false, losses: 0, servers: [], zones: [] }
-      : computeMargin({ nodeset, durability }, new Set(responders));
+  const margin = durability && computeMargin({ nodeset, durability }, new Set(responders));
   return {
     index,
     logletId,
@@ -146,8 +139,8 @@ function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['seg
     nodeset: nodeset.map((member) => member.serverId),
     responders,
     ...(later.length > 0 && { laterCopies: later }),
-    sealable: margin.sealable,
-    lossesUntilUnsealable: margin.losses ?? null,
+    sealable: margin?.sealable ?? false,
+    lossesUntilUnsealable: margin === undefined ? 0 : (margin.losses ?? null),
     underReplicated: segment.underReplicated,
     missing: missing.map(({ from, to }) => ({ from, to })),
   };
@@ -162,7 +155,7 @@ function reportBackup(log: LogState, now: number, { observation }: ClusterState)
   return {
     lastVersion: snapshot?.version ?? null,
     behind: register && snapshot ? versionsBehind(register, snapshot) : null,
-    ageSeconds: takenAt === undefined ? null : Math.max(0, Math.round((now - takenAt) / 1000)),
+    ageSeconds: takenAt === undefined ? null : secondsSince(takenAt, now),
   };
 }
 
@@ -190,10 +183,9 @@ const MAX_POSITION = (1n << 63n) - 1n;
  * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's objects.
  */
 export async function assessData(
-  cluster: Cluster,
+  { archive }: Cluster,
   { logs }: ClusterState,
 ): Promise<Map<LogId, DataStanding>> {
-  const { archive } = cluster;
   if (archive === undefined) return new Map();
   const found = await Promise.all(
     logs.map(async ({ logId, register }) => {
@@ -227,15 +219,13 @@ async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataSta
   return { upTo: upTo ?? trimPoint, whole };
 }
 
-interface KnownTail {
-  readonly tail: Position;
-  readonly kind: 'acknowledged' | 'lowerBound';
-}
-
 /** Returns the tail that the sequencer has acknowledged, or else a lower bound of the committed tail. */
-function tailOf(last: LastLoglet, { acknowledged }: Sequencers): KnownTail | undefined {
+function tailOf(last: LastLoglet, { acknowledged }: Sequencers) {
   // Without any copy, the start of the loglet would be mistaken for its tail.
   if (last.live.length === 0 && last.info.segment?.loss === undefined) return undefined;
   const tail = acknowledged.get(last.info.logletId);
-  return tail === undefined ? { tail: lowerBound(last), kind: 'lowerBound' } : { tail, kind: 'acknowledged' };
+  return {
+    tail: tail ?? lowerBound(last),
+    kind: tail === undefined ? 'lowerBound' : 'acknowledged',
+  } as const;
 }

@@ -1,3 +1,4 @@
+import { grouped } from '../../../core/compare.ts';
 import { durationText } from '../../../core/text.ts';
 import type { AssessedServer, Assessment } from '../result.ts';
 import { html, inline, type Markup, type Tone } from './markup.ts';
@@ -22,12 +23,8 @@ export function overviewFigure(assessment: Assessment): Markup {
 }
 
 function zoneBoxes({ logServers }: Assessment): Markup[] {
-  const zones = new Map<string, AssessedServer[]>();
-  for (const server of logServers) {
-    // A location is `region/zone/rack`, or a prefix of that.
-    const zone = server.location.split('/').slice(0, 2).filter(Boolean).join('/');
-    zones.set(zone, [...(zones.get(zone) ?? []), server]);
-  }
+  // A location is `region/zone/rack`, or a prefix of that.
+  const zones = grouped(logServers, (one) => one.location.split('/').slice(0, 2).filter(Boolean).join('/'));
   return [...zones].map(([zone, servers]) => {
     const inService = servers.filter(({ state }) => state !== 'retired');
     const working = inService.filter(({ state }) => state === 'ok').length;

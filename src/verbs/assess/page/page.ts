@@ -1,8 +1,7 @@
 import { describeService } from '../../../core/findings/service.ts';
 import { durationText, momentText } from '../../../core/text.ts';
 import { intervals, names, versionsText } from '../../../plans/text.ts';
-import { takingText } from '../logText.ts';
-import { logPicture } from '../picture.ts';
+import { logPicture, takingText } from '../logText.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
 import { chainFigure } from './chain.ts';
 import { html, inline, Markup, type Tone } from './markup.ts';

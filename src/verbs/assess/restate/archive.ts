@@ -11,8 +11,8 @@ import {
 import { ClusterClock, type ClusterClockDeps } from '../../../engines/restate/client/clusterClock.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { findUnrestorable } from '../restorable.ts';
 import type { Assessment } from '../result.ts';
-import { findUnrestorable } from '../testRestore.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 
 /**

@@ -19,9 +19,8 @@ import {
 } from '../../../engines/restate/observe/observe.ts';
 import { outdatedStore } from '../../../engines/restate/observe/observeLogs.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { newestPoint } from '../newestPoint.ts';
+import { lastTestRestore, newestPoint } from '../restorable.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';
-import { lastTestRestore } from '../testRestore.ts';
 import { assessArchive } from './archive.ts';
 import { assessBackup } from './backup.ts';
 import { awaitChange } from './changes.ts';

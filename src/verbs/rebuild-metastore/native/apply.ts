@@ -20,7 +20,7 @@ import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
 import { checkStep, type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
-import { anyOfText } from '../../../plans/text.ts';
+import { settleText } from '../../../plans/text.ts';
 import { limitRequests } from '../../../repository/limited.ts';
 import { answerTogether } from '../../../system/answerTogether.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -177,29 +177,21 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
   if (contradicted !== undefined) throw contradiction(contradicted);
   const large = refused.find(({ tooLarge }) => tooLarge !== undefined);
   if (large?.tooLarge !== undefined)
-    throw refusal('E_CHAIN_TOO_LARGE', {
-      message: large.tooLarge,
-      context: { logId: large.logId },
-    });
+    throw refusal('E_CHAIN_TOO_LARGE', { message: large.tooLarge, context: { logId: large.logId } });
+  const reasons = first.problems.map(({ message }) => message).join(' ');
   const needs = consentFlags(refused.flatMap((log) => log.needs));
   const others = refused.slice(1).map((log) => log.logId);
   const unsealable = refused.find((log) => log.lastSegment === 'unsealable');
   const holdsUp = plan.logs.some(({ decision }) => decision === 'install');
   const because = holdsUp ? ' Fencing the servers for the other logs would lock out its register.' : '';
   throw refusal(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
-    message: `${whyRefused(first)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because}`,
+    message: `Log ${first.logId} is ${first.verdict}: ${reasons}${settleText(first.wouldSettle)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because}`,
     hint:
       needs.length > 0
         ? `Bring back the servers that can resolve this, or accept the risk with ${needs.join(' ')}.`
         : 'Bring back the servers that can resolve this, and plan again.',
     context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
   });
-}
-
-function whyRefused(log: LogPlan): string {
-  const settle = anyOfText(log.wouldSettle);
-  const reasons = log.problems.map((problem) => problem.message).join(' ');
-  return `Log ${log.logId} is ${log.verdict}: ${reasons}${settle === '' ? '' : ` To resolve this, bring back any of these: ${settle}.`}`;
 }
 
 function contradiction(log: LogPlan): DrError {

@@ -1,3 +1,4 @@
+import { grouped } from '../../../core/compare.ts';
 import { type ConsentFlag, encodeConsent, type Risk } from '../../../core/consent.ts';
 import { canHostSuccessor } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
@@ -73,23 +74,19 @@ export function readConsent(plan: RebuildPlan): Consent {
   };
 }
 
-export function describeServer({ serverId, answer }: ObservedServer): RebuildPlan['servers'][number] {
+export function describeServer({ serverId: id, answer }: ObservedServer): RebuildPlan['servers'][number] {
   switch (answer.kind) {
     case 'answered': {
       const { storeId, generation, retired } = answer.status;
       const state = answer.offline ? 'offline copy' : retired ? 'retired' : 'answered';
-      return { id: serverId, state, storeId, ...(generation && { generation }) };
+      return { id, state, storeId, ...(generation && { generation }) };
     }
     case 'silent':
-      return { id: serverId, state: 'silent', detail: answer.detail };
+      return { id, state: 'silent', detail: answer.detail };
     case 'unadmitted':
-      return { id: serverId, state: 'not admitted', storeId: answer.status.storeId };
+      return { id, state: 'not admitted', storeId: answer.status.storeId };
     case 'other cluster':
-      return {
-        id: serverId,
-        state: 'other cluster',
-        detail: `it belongs to cluster ${answer.status.clusterId}`,
-      };
+      return { id, state: 'other cluster', detail: `it belongs to cluster ${answer.status.clusterId}` };
   }
 }
 
@@ -133,19 +130,12 @@ const EVIDENCE_WORDS: Readonly<Record<InstallEvidence['kind'], string>> = {
 
 /** Returns one line for each kind of evidence, such as `activated on s1, s2`. */
 function evidenceLines(evidence: readonly InstallEvidence[]): string[] {
-  const groups: { readonly kind: InstallEvidence['kind']; readonly sources: string[] }[] = [];
-  for (const { kind, by } of evidence) {
-    const sources = groups.find((group) => group.kind === kind)?.sources;
-    if (sources === undefined) groups.push({ kind, sources: [by] });
-    else if (!sources.includes(by)) sources.push(by);
-  }
-  return groups.map(({ kind, sources }) => {
+  return [...grouped(evidence, ({ kind }) => kind)].map(([kind, own]) => {
+    const sources = [...new Set(own.map(({ by }) => by))].sort();
     // Up to eight descendants name a segment. The first is enough.
-    if (kind === 'extended by' && sources.length > 2) {
-      const first = sources.reduce((a, b) => (a < b ? a : b));
-      return `${EVIDENCE_WORDS[kind]} ${first} and ${sources.length - 1} later ones`;
-    }
-    return `${EVIDENCE_WORDS[kind]} ${sources.sort().join(', ')}`;
+    if (kind === 'extended by' && sources.length > 2)
+      return `${EVIDENCE_WORDS[kind]} ${sources[0]} and ${sources.length - 1} later ones`;
+    return `${EVIDENCE_WORDS[kind]} ${sources.join(', ')}`;
   });
 }
 

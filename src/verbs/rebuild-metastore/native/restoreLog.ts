@@ -8,7 +8,7 @@ import type { LogletState } from '../../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { type Holding, listSides } from '../../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
-import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
+import { contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
 import {
   awaitsSnapshot,
   extendLog,
@@ -56,6 +56,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
   const [extended, released] = [stepResult(extendedStepSchema), stepResult(chainSchema)];
   const last = log.segments.at(-1);
   const orphans = log.orphans.map(({ logletId }) => logletId);
+  const otherLoglets = setAsideLoglets(log).map(({ logletId }) => logletId);
   const isActive = log.lastSegment === 'active';
   const steps: Steps<ApplyInput> = [
     log.endProof === 'repository fence' && {
@@ -75,11 +76,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
     log.setAsideIn !== undefined &&
       otherSide.from({
         name: 'seal the other side',
-        describe: `Seal ${setAsideLoglets(log)
-          .map(({ logletId }) => logletId)
-          .join(
-            ', ',
-          )}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
+        describe: `Seal ${otherLoglets.join(', ')}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
         run: (input) => sealOtherSide(input, log, written),
       }),
     // A log with a correct register can still be reconfigured until the fence is raised, which can leave new orphans.
@@ -143,9 +140,7 @@ async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Pro
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
       message: `The proof for log ${log.logId} depends on the repository, but none is configured. Its register was not changed.`,
     });
-  const servers = plan.servers.flatMap((server) =>
-    server.generation === undefined ? [] : [server.generation],
-  );
+  const servers = plan.servers.flatMap(({ generation }) => generation ?? []);
   const { newest } = await cluster.snapshots.fence(log.logId, plan.generation, servers);
   const listed = newest && 'document' in newest ? newest.document.chain : undefined;
   if (listed !== undefined && lastSegment(listed).logletId === log.segments.at(-1)?.logletId) return;
@@ -241,23 +236,17 @@ async function sealTip(
   }
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const inferred = inferTail(segment, answers);
-  if (inferred.kind === 'unsealable') throw noLongerSealable(log, sealedOn);
-  if (inferred.contradiction !== undefined) throw lossProven(log, inferred.contradiction);
+  if (inferred.kind === 'unsealable')
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `Log ${log.logId} was sealable when the plan was made, but too few servers answered now (${sealedOn.join(', ') || 'none'}). It is sealed on those servers; its register was not changed.`,
+      hint: 'Bring the other servers back and resume, or plan again.',
+    });
+  if (inferred.contradiction !== undefined)
+    throw new DrError('E_CONTRADICTION', {
+      message: `${contradictionText(inferred.contradiction, `log ${log.logId}`)} The last loglet is sealed; its register was not changed.`,
+    });
   await stores.repair(plan.generation, copies, inferred.tail);
   return { tail: inferred.tail, sealedOn };
-}
-
-function noLongerSealable(log: LogPlan, sealedOn: readonly ServerId[]): DrError {
-  return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Log ${log.logId} was sealable when the plan was made, but too few servers answered now (${sealedOn.join(', ') || 'none'}). It is sealed on those servers; its register was not changed.`,
-    hint: 'Bring the other servers back and resume, or plan again.',
-  });
-}
-
-function lossProven(log: LogPlan, gap: Contradiction): DrError {
-  return new DrError('E_CONTRADICTION', {
-    message: `${contradictionText(gap, `log ${log.logId}`)} The last loglet is sealed; its register was not changed.`,
-  });
 }
 
 /**

@@ -2,13 +2,14 @@ import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { within, without } from '../../../core/archive.ts';
 import { consentArgs } from '../../../core/commandLine.ts';
+import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
 import type { Interval } from '../../../core/evidence.ts';
 import { describeGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { appendCommand } from '../../../core/reconstruct/holdings.ts';
-import { type Advice, listOf, plural } from '../../../core/text.ts';
+import { type Advice, inflect, listOf, plural } from '../../../core/text.ts';
 import { chainPicture, type Picture } from '../../../plans/picture/picture.ts';
 import { pictureText } from '../../../plans/picture/text.ts';
 import {
@@ -50,10 +51,8 @@ export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
 }
 
 function serversText({ servers }: RebuildPlan): string[] {
-  const states = [...new Set(servers.map((server) => server.state))];
-  return states.map(
-    (state) =>
-      `Servers, ${state === 'silent' ? 'unreachable' : state}: ${names(servers.filter((one) => one.state === state).map((one) => one.id))}`,
+  return [...grouped(servers, ({ state }) => (state === 'silent' ? 'unreachable' : state))].map(
+    ([state, own]) => `Servers, ${state}: ${names(own.map(({ id }) => id))}`,
   );
 }
 
@@ -63,7 +62,7 @@ function logText(log: LogPlan, isVerbose: boolean): string[] {
     `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${decisionText(log)}`,
     ...pictureText(logPicture(log)),
     ...segmentsText(log.segments, isVerbose),
-    ...endText(log),
+    log.segments.length > 0 && `  ${END_PROOFS[log.endProof]}`,
     ...lossText(log),
     ...log.orphans.map(
       (orphan) => `  Set aside: loglet ${orphan.logletId} on ${names(orphan.servers)} (${orphan.because})`,
@@ -105,12 +104,8 @@ function briefText(log: LogPlan): string {
   const { needs, wouldSettle } = log;
   const { gone, silent, unknown } = lossesOf(log);
   const installed = log.renewed ? RENEWED : 'the chain will be rewritten';
-  const what =
-    log.decision === 'install'
-      ? installed
-      : log.decision === 'nothing to do'
-        ? 'the register is correct'
-        : decisionText(log);
+  const unchanged = log.decision === 'nothing to do' ? 'the register is correct' : decisionText(log);
+  const what = log.decision === 'install' ? installed : unchanged;
   const lost = gone.length > 0 ? 'LOST' : silent.length + unknown.length > 0 ? 'POSSIBLY LOST' : undefined;
   return listOf(
     `${log.verdict.toUpperCase()}, ${what}.`,
@@ -130,7 +125,7 @@ function decisionText(log: LogPlan): string {
       if (log.renewed) return `${RENEWED}: version ${log.version}`;
       const before = log.registerBefore === null ? '' : `, replacing version ${log.registerBefore.version}`;
       const { length } = log.segments;
-      const segments = length === 1 ? '1 segment becomes' : `${length} segments become`;
+      const segments = `${plural(length, 'segment')} ${inflect(length, 'becomes', 'become')}`;
       return `${segments} version ${log.version}${before}`;
     }
     case 'nothing to do':
@@ -178,17 +173,14 @@ function segmentText(segment: Segment, isVerbose: boolean): string[] {
   );
 }
 
-function endText(log: LogPlan): string[] {
-  const words: Record<LogPlan['endProof'], string> = {
-    'unsealed on a commit quorum':
-      'No newer segment exists: the last one still accepts appends on a commit quorum.',
-    'repository fence':
-      'No newer segment exists: the repository lists none, and is fenced against any writer that could still add one.',
-    'no host': 'No newer segment can exist: the unreachable servers are too few to hold one.',
-    none: 'UNPROVEN: a newer segment may exist.',
-  };
-  return log.segments.length === 0 ? [] : [`  ${words[log.endProof]}`];
-}
+const END_PROOFS: Readonly<Record<LogPlan['endProof'], string>> = {
+  'unsealed on a commit quorum':
+    'No newer segment exists: the last one still accepts appends on a commit quorum.',
+  'repository fence':
+    'No newer segment exists: the repository lists none, and is fenced against any writer that could still add one.',
+  'no host': 'No newer segment can exist: the unreachable servers are too few to hold one.',
+  none: 'UNPROVEN: a newer segment may exist.',
+};
 
 /** Classifies the positions that no reachable server holds: lost, possibly held by unreachable servers, or unknown. */
 function lossesOf({ loss, segments }: LogPlan) {
@@ -312,7 +304,7 @@ function otherSideText(logId: LogId, written: WrittenFile | undefined): string[]
   const lacking =
     missing.length === 0
       ? ''
-      : ` No server returned ${missing.map(interval).join('; ')}, so those entries are not in the file.`;
+      : ` No server returned ${intervals(missing)}, so those entries are not in the file.`;
   return listOf(
     `The other side of log ${logId} is sealed. Its entries are in ${file}: ${entries} ${entries === 1 ? 'entry' : 'entries'}.${lacking}`,
     entries !== 0 &&

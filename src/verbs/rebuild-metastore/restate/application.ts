@@ -39,10 +39,7 @@ export function applicationSteps(
   const invocations = new StepResult<ApplicationResult>(applicationResultSchema);
   const mayLose = plan.stated.lost !== undefined || hasFillers(plan);
   let messaging: Promise<Messaging> | undefined;
-  const open = (context: RegistersApplyInput): Promise<Messaging> => {
-    messaging ??= openMessaging(current(context));
-    return messaging;
-  };
+  const open = (context: RegistersApplyInput) => (messaging ??= openMessaging(current(context)));
   return {
     steps: [
       mayLose &&
@@ -78,12 +75,8 @@ export async function checkInvocations(messaging: Messaging): Promise<Applicatio
     const calls = hasFillers(plan) ? await settleCalls(messaging) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messaging);
     const stuck = [
-      ...calls.unanswered.map(({ callerId, callerTarget, calleeId }) =>
-        describeStuck(
-          callerId,
-          callerTarget,
-          `it is waiting for ${calleeId}, of which Restate has no record`,
-        ),
+      ...calls.unanswered.map(({ callerId: id, callerTarget: target, calleeId }) =>
+        describeStuck(id, target, `it is waiting for ${calleeId}, of which Restate has no record`),
       ),
       ...pinned.map(({ id, target, deployment }) =>
         describeStuck(id, target, `it is pinned to the lost deployment ${deployment}`),

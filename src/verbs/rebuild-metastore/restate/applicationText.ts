@@ -1,5 +1,6 @@
+import { grouped } from '../../../core/compare.ts';
 import type { NamedInvocation } from '../../../core/restate/records.ts';
-import { listOf, momentText } from '../../../core/text.ts';
+import { listOf, momentText, plural } from '../../../core/text.ts';
 import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
 
 /** Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has the full lists. */
@@ -20,11 +21,11 @@ export function describeLoss({ logId, loss: { application } }: RestateLogPlan): 
     until !== undefined && `The lost records continue until at least ${momentText(until)}.`,
     invocations.length === 0
       ? 'No surviving record names an affected invocation.'
-      : `Surviving records name ${count(invocations.length, 'affected invocation')} (--json lists them):`,
+      : `Surviving records name ${plural(invocations.length, 'affected invocation')} (--json lists them):`,
     ...services
       .slice(0, SERVICES_SHOWN)
       .map(([service, own]) => `  ${printable(service)}: ${own.length}${describeKeys(own)}`),
-    services.length > SERVICES_SHOWN && `  and ${count(services.length - SERVICES_SHOWN, 'more service')}`,
+    services.length > SERVICES_SHOWN && `  and ${plural(services.length - SERVICES_SHOWN, 'more service')}`,
     unnamed > 0 && `  known only by id: ${unnamed}`,
     !allRecordsRead && 'Some surviving records were not read, and may name more.',
   ).map((line) => `    ${line}`);
@@ -32,13 +33,7 @@ export function describeLoss({ logId, loss: { application } }: RestateLogPlan): 
 
 /** The service with the most invocations comes first. */
 function groupByService(invocations: readonly NamedInvocation[]): [string, NamedInvocation[]][] {
-  const groups = new Map<string, NamedInvocation[]>();
-  for (const invocation of invocations) {
-    if (invocation.service === undefined) continue;
-    const group = groups.get(invocation.service) ?? [];
-    group.push(invocation);
-    groups.set(invocation.service, group);
-  }
+  const groups = grouped(invocations, ({ service }) => service);
   return [...groups].sort(([a, one], [b, other]) => other.length - one.length || (a < b ? -1 : 1));
 }
 
@@ -59,7 +54,7 @@ export function describeApplication(result: ApplicationResult): string[] {
       'Every partition accepts new messages from the partitions that were rolled back.',
     ...failed.map(describeMessages),
     resentResults > 0 &&
-      `${count(resentResults, 'waiting call')} received the result of a callee that had already completed.`,
+      `${plural(resentResults, 'waiting call')} received the result of a callee that had already completed.`,
     invocationsUnchecked !== undefined &&
       `NOT CHECKED: whether some invocations can never finish (${invocationsUnchecked}).`,
     stuck?.length === 0 && 'No invocation waits for a lost call or is pinned to a lost deployment.',
@@ -87,7 +82,7 @@ function describeMessages({ logId, state, detail }: MessageCheck): string {
 function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>): string[] {
   if (stuck.length === 0) return [];
   return listOf(
-    `STUCK: ${count(stuck.length, 'invocation')} can never finish. Later calls to the same object wait until you run:`,
+    `STUCK: ${plural(stuck.length, 'invocation')} can never finish. Later calls to the same object wait until you run:`,
     ...stuck
       .slice(0, STUCK_SHOWN)
       .map(({ command, target, reason }) => `  ${command}  # ${printable(target)}: ${reason}`),
@@ -97,20 +92,10 @@ function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>
 }
 
 /** Whether the operator has something to do or to check. */
-export function needsAttention({
-  messages = [],
-  stuckInvocations = [],
-  invocationsUnchecked,
-}: ApplicationResult): boolean {
-  return (
-    messages.some(({ state }) => state !== 'accepted') ||
-    stuckInvocations.length > 0 ||
-    invocationsUnchecked !== undefined
-  );
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
+export function needsAttention(result: ApplicationResult): boolean {
+  const { messages = [], stuckInvocations = [], invocationsUnchecked } = result;
+  const areAccepted = messages.every(({ state }) => state === 'accepted');
+  return !areAccepted || stuckInvocations.length > 0 || invocationsUnchecked !== undefined;
 }
 
 const LONGEST_NAME = 60;

@@ -1,4 +1,3 @@
-import type { RegisterSet } from '../../../core/registerSet.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import {
@@ -9,9 +8,9 @@ import {
   StepResult,
   type Steps,
 } from '../../../plans/steps.ts';
+import { disableLostNodes } from './corrections.ts';
 import { inspectionSteps } from './inspect.ts';
 import { etcdSteps } from './newEtcd.ts';
-import { disableLostNodes } from './patch.ts';
 import { draftRegisters, type RegistersPlanInput } from './plan.ts';
 import {
   liveNodes,
@@ -122,10 +121,7 @@ function whyRestarted({ stated, releasesHeldLogs }: Draft<RegistersPlan>): strin
     : 'to replace any leader that does not answer calls with one that has a higher epoch';
 }
 
-export function planRegisters(input: RegistersPlanInput): {
-  readonly plan: RegistersPlan;
-  readonly values: RegisterSet;
-} {
+export function planRegisters(input: RegistersPlanInput) {
   const { plan, values } = draftRegisters(input);
   return { plan: completePlan(plan, registersSteps), values };
 }

@@ -57,11 +57,8 @@ export async function rebuildRegisters(
   const stated = statedIn(app, options);
   const evidence = evidenceFrom(app, options);
   const stage = app.reporter.stage('querying every node');
-  const observation = await observeForRebuild(
-    restateDeps(connection),
-    { ...evidence, stated },
-    newEtcd && remains,
-  );
+  const extra = { ...evidence, stated };
+  const observation = await observeForRebuild(restateDeps(connection), extra, newEtcd && remains);
   const answering = observation.nodes.filter(({ answer }) => answer.kind === 'answered');
   stage.done(`${answering.length} of ${observation.nodes.length} nodes answer`);
   if (answering.length === 0)
@@ -74,7 +71,7 @@ export async function rebuildRegisters(
     observation,
     stated,
     consent: registersConsent(options),
-    ...(newEtcd !== undefined && { newEtcd }),
+    newEtcd,
   });
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
 }
@@ -140,10 +137,7 @@ function shouldRestore({ repositoryAhead, decision }: RegistersPlan): boolean {
 function refuseUnlessApplicable(plan: RegistersPlan): void {
   const message = plan.problems.join(' ');
   if (plan.verdict === 'contradiction')
-    throw refusal('E_CONTRADICTION', {
-      message,
-      hint: 'Supply the missing information, and plan again.',
-    });
+    throw refusal('E_CONTRADICTION', { message, hint: 'Supply the missing information, and plan again.' });
   if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
     throw refusal('E_METASTORE_UNAVAILABLE', { message });
   if (shouldRestore(plan))

@@ -1,5 +1,5 @@
 import type { Risk } from '../../../core/consent.ts';
-import { type LogId, logId } from '../../../core/ids.ts';
+import { logId, type ServerId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/loglets.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
 import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLog.ts';
@@ -10,6 +10,7 @@ import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { mayServeElsewhere } from '../../../plans/newMetaStore/plan.ts';
+import { distinctSets } from '../native/consent.ts';
 import type { NewEtcd, PlannedRegister, RestateLogPlan } from './schema.ts';
 
 export interface RegistersConsent {
@@ -28,13 +29,9 @@ export function consentNeeded(
   newEtcd?: NewEtcd,
 ): Risk[] {
   const needs = rebuilt.logs.flatMap(({ logId, problems }) =>
-    listOf<Risk>(
-      problems.some(({ weighs }) => weighs === 'loss') && { kind: 'accept-loss', subject: `${logId}` },
-      problems.some(({ weighs }) => weighs === 'unproven') && {
-        kind: 'accept-unproven',
-        subject: `${logId}`,
-      },
-    ),
+    (['loss', 'unproven'] as const)
+      .filter((risk) => problems.some(({ weighs }) => weighs === risk))
+      .map((risk): Risk => ({ kind: `accept-${risk}`, subject: `${logId}` })),
   );
   for (const subject of lostByName(observation, rebuilt)) needs.push({ kind: 'lost', subject });
   if (rebuilt.unknowns.some(({ guessed }) => guessed))
@@ -91,7 +88,7 @@ export function isGiven(
 /** Describes one log of a rebuilt set, for the text output and for `--json`. */
 export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister[]): RestateLogPlan {
   return {
-    logId: logIdOf(log),
+    logId: logId(String(log.logId)),
     verdict: log.verdict,
     version: registers.find(({ key }) => key === CHAINS)?.version ?? 0,
     segments: log.segments.map(describeSegment),
@@ -106,13 +103,9 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
     ...(log.archived && { archived: { ...log.archived, logletId: logletName(log.archived.logletId) } }),
     ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
     problems: log.problems.map(({ message }) => message),
-    wouldSettle: distinct(log.problems.flatMap(({ wouldSettle }) => wouldSettle ?? [])),
+    wouldSettle: distinctSets(log.problems.flatMap(({ wouldSettle }) => (wouldSettle ?? []) as ServerId[][])),
     orphans: [],
   };
-}
-
-function logIdOf({ logId: number }: RebuiltLog): LogId {
-  return logId(String(number));
 }
 
 const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
@@ -122,12 +115,8 @@ const ORIGINS: Readonly<Record<RebuiltSegment['from'], string>> = {
   fillers: 'written by this recovery to advance sequence numbers',
 };
 
-function describeSegment({
-  segment,
-  end,
-  from,
-  observed,
-}: RebuiltSegment): RestateLogPlan['segments'][number] {
+function describeSegment(rebuilt: RebuiltSegment): RestateLogPlan['segments'][number] {
+  const { segment, end, from, observed } = rebuilt;
   const isReplicated = segment.kind === 'replicated';
   const evidence = listOf(ORIGINS[from], observed !== undefined && tailText(observed));
   return {
@@ -147,9 +136,4 @@ function describeSegment({
 function tailText({ bounds, highestLocal, trimPoint }: NonNullable<RebuiltSegment['observed']>): string {
   const trimmed = trimPoint > 0n ? `, trimmed up to ${trimPoint}` : '';
   return `offsets: global tail ${bounds.told}, highest local tail ${highestLocal}${trimmed}`;
-}
-
-function distinct(sets: readonly (readonly string[])[]): RestateLogPlan['wouldSettle'] {
-  const byText = new Map(sets.map((set) => [set.join(), set]));
-  return [...byText.values()] as unknown as RestateLogPlan['wouldSettle'];
 }

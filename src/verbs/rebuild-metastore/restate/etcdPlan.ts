@@ -1,4 +1,5 @@
-import type { EtcdRemains, FoundSet } from '../../../engines/metastore/survivors.ts';
+import { listVersions } from '../../../core/registerSet.ts';
+import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
 import { describeMember, describeSurvivor, placeMembers } from '../../../plans/newMetaStore/plan.ts';
 import type { NewEtcd } from './schema.ts';
 
@@ -19,19 +20,9 @@ export function planNewEtcd(
     token,
     growTo,
     members: members.map((member) => describeMember(member, serving)),
-    survivors: survivors.map((one) => describeSurvivor(one, versionsIn(one), one === chosen)),
+    survivors: survivors.map((one) =>
+      describeSurvivor(one, listVersions(one.contents?.registers ?? new Map()), one === chosen),
+    ),
     ...placement,
   };
-}
-
-function versionsIn({ contents }: FoundSet): Record<string, number> {
-  return Object.fromEntries([...(contents?.registers ?? [])].map(([key, { version }]) => [key, version]));
-}
-
-/** Returns the assumptions on which the plan depends. They are printed with the plan. */
-export function etcdAssumptions({ start }: NewEtcd): string[] {
-  if (start === 'running') return [];
-  return [
-    'You stop any member of the old etcd cluster that returns. It cannot join the new cluster, but the nodes would still query it.',
-  ];
 }

@@ -3,9 +3,14 @@ import { type RegisterSet, type RegisterValue, sameRegister } from '../../../cor
 import type { NodeEvidence, PartitionStatus } from '../../../core/restate/evidence.ts';
 import { CHAINS, EPOCH_PREFIX, inFillOrder, type PartitionEpoch } from '../../../core/restate/values.ts';
 import { describeNonVoters } from '../../../core/voters.ts';
-import type { NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
-import { decodeEpoch } from '../../../engines/restate/format/decode.ts';
-import { awaitNodesJoined, identAt, pollNodes } from '../../../engines/restate/nodes/nodeControl.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
+import { decodedOrUndefined, decodeEpoch } from '../../../engines/restate/format/decode.ts';
+import {
+  awaitNodesJoined,
+  identAt,
+  locateNode,
+  pollNodes,
+} from '../../../engines/restate/nodes/nodeControl.ts';
 import { awaitHeard, findTail } from '../../../engines/restate/observe/tails.ts';
 import { mayPassWhileFilling, rereadEpochs } from '../../../engines/restate/registers/patch.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
@@ -124,18 +129,15 @@ function epochIn(key: string, value: RegisterValue | undefined): bigint {
 
 function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionEpoch | undefined {
   if (value === undefined || !key.startsWith(EPOCH_PREFIX)) return undefined;
-  const decoded = decodeEpoch(Number(key.slice(EPOCH_PREFIX.length)), value.bytes);
-  return decoded.ok ? decoded.value : undefined;
+  return decodedOrUndefined(value, (bytes) => decodeEpoch(Number(key.slice(EPOCH_PREFIX.length)), bytes));
 }
 
 /**
  * Waits until every started node, and at least one node overall, is waiting for a store to be provisioned. After the
  * timeout, one waiting node is enough to continue.
  */
-export async function awaitWaiting(
-  input: RegistersApplyInput,
-  started: readonly NodeLocation[],
-): Promise<void> {
+export async function awaitWaiting(input: RegistersApplyInput, named: RegistersPlan['nodes']): Promise<void> {
+  const started = named.map(({ name }) => locateNode(input.deps.processControl.locations, name));
   const isWaiting = (nodes: readonly NodeEvidence[], { address }: { readonly address: string }) =>
     identAt(nodes, address)?.metadataServer === 'AWAITING_PROVISIONING';
   const isAnyWaiting = (nodes: readonly NodeEvidence[]) => nodes.some((node) => isWaiting(nodes, node));
@@ -183,13 +185,8 @@ export async function findTails(input: RegistersApplyInput, patienceMs: number):
   );
   const answering = results.flatMap(({ logId, writable }) => (writable ? [Number(logId)] : []));
   const unheard = await awaitHeard(input, answering);
-  return results.map((result) =>
-    unheard.includes(Number(result.logId))
-      ? {
-          ...result,
-          writable: false,
-          detail: `the nodes do not know the leader of partition ${result.logId}`,
-        }
-      : result,
-  );
+  return results.map((result) => {
+    const detail = `the nodes do not know the leader of partition ${result.logId}`;
+    return unheard.includes(Number(result.logId)) ? { ...result, writable: false, detail } : result;
+  });
 }

@@ -133,8 +133,7 @@ export async function sendProbes(
 const PROBE_MS = 120_000;
 const MS_PER_FILLER = 5;
 /** The probes leave an outbox together, but reach their receivers over different connections. */
-const STRAGGLER_MS = 10_000;
-const POLL_MS = 250;
+const STRAGGLING = { forMs: 10_000, everyMs: 250 };
 
 interface ProbeRound {
   readonly round: bigint;
@@ -152,7 +151,7 @@ async function awaitProbes(
   const idOf = (receiver: Partition): string => probeId(round, sender, receiver);
   const ids = [...new Set([sender, ...receivers].map(idOf))];
   const read = () => retry(clock, RETRYING, () => readStatuses(deps.cluster, ids));
-  const sending = { forMs: PROBE_MS + Number(backlog) * MS_PER_FILLER, everyMs: POLL_MS };
+  const sending = { forMs: PROBE_MS + Number(backlog) * MS_PER_FILLER, everyMs: STRAGGLING.everyMs };
   let arrived = await pollUntil(clock, sending, read, (found) => found.has(idOf(sender)));
   if (!arrived.has(idOf(sender)))
     throw new PortError('unavailable', {
@@ -160,12 +159,7 @@ async function awaitProbes(
       message: 'it has not sent its probes yet',
     });
   if (arrived.size < ids.length)
-    arrived = await pollUntil(
-      clock,
-      { forMs: STRAGGLER_MS, everyMs: POLL_MS },
-      read,
-      ({ size }) => size === ids.length,
-    );
+    arrived = await pollUntil(clock, STRAGGLING, read, ({ size }) => size === ids.length);
   return receivers.filter((receiver) => !arrived.has(idOf(receiver)));
 }
 

@@ -18,7 +18,6 @@ import { problemsOfMaking } from '../../../plans/newMetaStore/plan.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
-import { etcdAssumptions } from './etcdPlan.ts';
 import type { RebuildObservation } from './observe.ts';
 import type { NewEtcd, PlannedRegister, RegistersPlan } from './schema.ts';
 
@@ -28,7 +27,7 @@ export interface RegistersPlanInput {
   readonly consent: RegistersConsent;
   readonly stated: RestateExtra['stated'];
   /** Set if a new etcd is created from the remains of the old one. */
-  readonly newEtcd?: NewEtcd;
+  readonly newEtcd?: NewEtcd | undefined;
   /** Plan the registers of the inspection instead of the final ones. */
   readonly isInspection?: boolean;
 }
@@ -144,24 +143,10 @@ function plannedRegister(
   const digest = sha256(value?.bytes ?? new Uint8Array());
   // Compare versions, not bytes. The same version means the same value, but the engine may have re-encoded it.
   const isThere = before?.version === version;
-  return {
-    key,
-    from,
-    version,
-    digest,
-    action: isThere ? 'keep' : 'write',
-    before: before?.version ?? null,
-  };
+  return { key, from, version, digest, action: isThere ? 'keep' : 'write', before: before?.version ?? null };
 }
 
-function decide(plan: {
-  readonly verdict: RegistersPlan['verdict'];
-  readonly needs: readonly string[];
-  readonly given: readonly string[];
-  readonly registers: readonly PlannedRegister[];
-  readonly store: RegistersPlan['store'];
-  readonly newEtcd?: NewEtcd;
-}): RegistersPlan['decision'] {
+function decide(plan: Omit<Body, 'decision' | 'problems'>): RegistersPlan['decision'] {
   if (plan.verdict === 'contradiction' || plan.needs.length > plan.given.length) return 'refuse';
   if (plan.newEtcd !== undefined) return 'apply';
   if (plan.store.kind !== 'builtin' && plan.store.state === 'lost') return 'refuse';
@@ -246,7 +231,9 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
     completed &&
       replication !== undefined &&
       'The replication that you specified is the one that these loglets had.',
-    ...(plan.newEtcd === undefined ? [] : etcdAssumptions(plan.newEtcd)),
+    plan.newEtcd !== undefined &&
+      plan.newEtcd.start !== 'running' &&
+      'You stop any member of the old etcd cluster that returns. It cannot join the new cluster, but the nodes would still query it.',
     plan.newEtcd === undefined &&
       hasConsent(plan.given, 'old-metastore-destroyed') &&
       'The unreachable nodes never return with their copy of the old store: you move it aside before starting them.',

@@ -37,14 +37,8 @@ export async function replanAndSave(
   const observation = await observeForRebuild(deps, extra, remains);
   const { command, stated } = plan;
   const newEtcd = remains && planned && planNewEtcd(remains, planned);
-  const again = draftRegisters({
-    command,
-    observation,
-    stated,
-    consent: readConsent(plan),
-    ...(newEtcd !== undefined && { newEtcd }),
-    isInspection: extra.isInspection === true,
-  });
+  const request = { command, stated, newEtcd, consent: readConsent(plan) };
+  const again = draftRegisters({ ...request, observation, isInspection: extra.isInspection === true });
   // Only the reviewed steps are run, whatever the new plan would list.
   const now = withPlanId({ ...again.plan, actions: plan.actions });
   const changes = worsened(plan, now);

@@ -1,5 +1,6 @@
 import type { Cli, Files } from '../../../cli/app.ts';
 import { type Options, replicationIn, usageError } from '../../../cli/options.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import type { RegistersConsent } from './consent.ts';
@@ -14,7 +15,11 @@ export function statedIn(app: Cli & Files, options: Options<'rebuild-metastore'>
   });
   const plannedAt = Math.floor(app.clock.now() / 1_000);
   const lost = options.texts('lost');
-  const features = parseFeatures(options.text('features'));
+  const takes = `\`none\` or names separated by commas, like ${IDEMPOTENT_SHARDING}`;
+  const features = options.parsed('features', takes, (text) => {
+    if (text === 'none') return [];
+    return /^[a-z][a-z0-9-]*(,[a-z][a-z0-9-]*)*$/.test(text) ? [...new Set(text.split(','))] : undefined;
+  });
   const partitions = options.count('partitions', 1);
   if (partitions !== undefined && partitions > MAX_PARTITIONS)
     throw usageError(`--partitions takes at most ${MAX_PARTITIONS}, not ${partitions}.`);
@@ -22,23 +27,12 @@ export function statedIn(app: Cli & Files, options: Options<'rebuild-metastore'>
     nodes,
     plannedAt,
     ...((lost.length > 0 || options.flag('withoutSilent')) && { lost }),
-    ...(replication !== undefined && { replication }),
-    ...(features !== undefined && { features }),
-    ...(partitions !== undefined && { partitions }),
+    ...omitUndefined({ replication, features, partitions }),
   };
 }
 
 /** Restate numbers partitions with 16 bits. */
 const MAX_PARTITIONS = 65_535;
-
-function parseFeatures(text: string | undefined): string[] | undefined {
-  if (text === undefined) return undefined;
-  if (text === 'none') return [];
-  if (/^[a-z][a-z0-9-]*(,[a-z][a-z0-9-]*)*$/.test(text)) return [...new Set(text.split(','))];
-  throw usageError(
-    `--features takes \`none\` or names separated by commas, like ${IDEMPOTENT_SHARDING}, not ${JSON.stringify(text)}.`,
-  );
-}
 
 export function registersConsent(options: Options<'rebuild-metastore'>): RegistersConsent {
   return {

@@ -7,6 +7,7 @@ import {
   logIdSchema,
   positionSchema,
   serverIdSchema,
+  spanSchema,
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
 import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
@@ -65,12 +66,7 @@ const restateLogSchema = z.strictObject({
   }),
   /** The LSNs [from, to) that are copied from this history of the record archive into a new loglet, and so are not lost. */
   archived: z
-    .strictObject({
-      logletId: z.string(),
-      history: z.number().int(),
-      from: positionSchema,
-      to: positionSchema,
-    })
+    .strictObject({ logletId: z.string(), history: z.number().int(), ...spanSchema.shape })
     .exactOptional(),
   /**
    * The loglet of filler records in a shortened log. The fillers use up the sequence numbers that other partitions have

@@ -13,8 +13,8 @@ import {
   stepResult,
 } from '../../../plans/steps.ts';
 import { applicationSteps } from './application.ts';
+import { checkFeatures, correctSequencers } from './corrections.ts';
 import { awaitJoined, findTails, replaceAll } from './fill.ts';
-import { checkFeatures } from './patch.ts';
 import { draftRegisters } from './plan.ts';
 import {
   liveNodes,
@@ -32,7 +32,6 @@ import {
   sequencersStepSchema,
   tailsStepSchema,
 } from './schema.ts';
-import { correctSequencers } from './sequencers.ts';
 
 export interface RegistersApplied extends ApplicationResult {
   /** The plan that was applied. It may differ from the reviewed plan, because the cluster kept running. */
@@ -73,6 +72,7 @@ export function settleSteps(
     });
   // The sequencer has to be guessed only for a segment that was discovered on the log-servers.
   const mayGuess = plan.guessedSequencers !== undefined || plan.logs.some(({ completed }) => completed > 0);
+  const wereCorrected = () => typeof corrected.optional === 'number';
   const application = applicationSteps(plan, now, () => failed().length === 0);
   const steps: Steps<RegistersApplyInput> = [
     missing.from({
@@ -89,17 +89,14 @@ export function settleSteps(
             isNeeded: () => saved.value.plan.guessedSequencers !== undefined,
             run: (input) => correctSequencers(now(input), saved.value.plan.guessedSequencers ?? []),
           }),
-          ...ifNeeded<RegistersApplyInput>(
-            () => typeof corrected.optional === 'number',
-            [
-              ...restartSteps(plan, '', 'to load the corrected chains'),
-              missing.from({
-                name: 'await the restarted nodes',
-                describe: 'Wait until they have joined again.',
-                run: (input) => awaitJoined(now(input), corrected.optional ?? undefined),
-              }),
-            ],
-          ),
+          ...ifNeeded<RegistersApplyInput>(wereCorrected, [
+            ...restartSteps(plan, '', 'to load the corrected chains'),
+            missing.from({
+              name: 'await the restarted nodes',
+              describe: 'Wait until they have joined again.',
+              run: (input) => awaitJoined(now(input), corrected.optional ?? undefined),
+            }),
+          ]),
         ]),
     tails.from({
       name: 'verify',

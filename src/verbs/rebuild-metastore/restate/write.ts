@@ -1,13 +1,18 @@
 import { DrError } from '../../../core/errors.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
+import { newAddress } from '../../../core/restate/movedNodes.ts';
+import { NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { locateNode } from '../../../engines/restate/nodes/nodeControl.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
+import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
+import { patchNodes } from '../../../engines/restate/format/encode.ts';
+import { identAt } from '../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep, startNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Step, type StepResult } from '../../../plans/steps.ts';
-import { withCurrentAddresses } from './addresses.ts';
-import { storeArchived } from './archived.ts';
 import { assertAllReachable, awaitWaiting, fillStore, replaceEpochsOfNodes } from './fill.ts';
 import { storeFillers } from './messages.ts';
+import { storeArchived } from './newLoglets.ts';
 import {
   liveNodes,
   type RegistersApplyInput,
@@ -57,11 +62,7 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
     {
       name: 'await a node',
       describe: 'Wait until a node asks to be provisioned.',
-      run: (input) =>
-        awaitWaiting(
-          input,
-          started.map(({ name }) => locateNode(input.deps.processControl.locations, name)),
-        ),
+      run: (input) => awaitWaiting(input, started),
     },
   ];
 }
@@ -161,4 +162,27 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
       ? ' The epochs are written first, and the rest after the running nodes have read them.'
       : '';
   return `Write ${keys}, each only if its current value is still the one that was read.${order}`;
+}
+
+/**
+ * Puts the addresses that the waiting nodes advertise into the nodes configuration of a new built-in store. The store
+ * admits a second member before that node has recorded its address. With an old address, the store would then lose its
+ * majority permanently. The addresses are read now and not at planning time, because a pod that the rebuild has restarted
+ * may have moved again.
+ */
+async function withCurrentAddresses(
+  cluster: Pick<RestateCluster, 'observe'>,
+  plan: Pick<RegistersPlan, 'nodes'>,
+  values: RegisterSet,
+): Promise<RegisterSet> {
+  const register = values.get(NODES);
+  const observed = await cluster.observe();
+  const changes = (decodedOrUndefined(register, decodeNodes)?.nodes ?? []).flatMap((node) => {
+    const planned = plan.nodes.filter(({ id }) => id === toServerId(node.id));
+    const [address] = planned.flatMap((one) => newAddress(node, identAt(observed, one.address)) ?? []);
+    return address === undefined ? [] : [[node.id, { address }] as const];
+  });
+  if (register === undefined || changes.length === 0) return values;
+  const bytes = patchNodes(register.bytes, register.version, new Map(changes));
+  return new Map([...values, [NODES, { ...register, bytes }]]);
 }

@@ -5,7 +5,7 @@ import { grouped } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
-import { listOf } from '../../../core/text.ts';
+import { inflect, listOf, plural } from '../../../core/text.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../engines/native/clusterState.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
@@ -83,11 +83,7 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
     ],
     result: async ({ cluster }) => {
       const done = results.flatMap(({ optional }) => (optional as Amount | undefined) ?? []);
-      const after = draftRepair({
-        cluster: plan.cluster,
-        observed: await observeCluster(cluster),
-        replace: plan.replace,
-      });
+      const after = draftRepair({ ...plan, observed: await observeCluster(cluster) });
       return {
         added: done.reduce((sum, one) => sum + one.added, 0),
         healed: done.reduce((sum, one) => sum + one.healed, 0),
@@ -125,8 +121,8 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ]),
     ...listDeliveries(log).map((delivery) =>
       copyStep(
-        encodeLogStep({ logId, action: `copy to ${delivery.to.serverId}` }),
-        `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to.serverId}.`,
+        encodeLogStep({ logId, action: `copy to ${delivery.to}` }),
+        `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to}.`,
         ({ cluster, chain, pace }, progress) => deliver(cluster, chain, delivery, { pace, progress }),
       ),
     ),
@@ -217,12 +213,7 @@ async function giveDescriptor(
 export function repairText(plan: RepairPlan): string {
   const segments = plan.logs.reduce((sum, log) => sum + log.segments.length, 0);
   return [
-    titleOf(
-      plan,
-      segments === 0
-        ? 'no segment can be repaired'
-        : `repair ${segments} segment${segments === 1 ? '' : 's'}`,
-    ),
+    titleOf(plan, segments === 0 ? 'no segment can be repaired' : `repair ${plural(segments, 'segment')}`),
     ...leftText(plan.left),
     ...silentText(plan),
     ...endingText(plan, { hasUnresolved: plan.left.length > 0 }),
@@ -292,7 +283,7 @@ const LISTED = 6;
 function listed(segments: readonly SegmentRepair[]): string {
   const indices = segments.slice(0, LISTED).map(({ index }) => String(index));
   const rest = segments.length - indices.length;
-  return `segment${segments.length === 1 ? '' : 's'} ${indices.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+  return `${inflect(segments.length, 'segment')} ${indices.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
 }
 
 function whatIsDone({ missing, damaged }: CopyRepair): string {

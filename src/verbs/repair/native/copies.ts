@@ -1,10 +1,12 @@
 import { holds, without } from '../../../core/archive.ts';
 import type { Chain, Segment } from '../../../core/chain.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
+import { MIB } from '../../../core/quantities.ts';
 import { ownSpans } from '../../../core/stripes.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { compareCopies } from '../../../engines/native/compareCopies.ts';
@@ -32,14 +34,8 @@ export async function deliver(
     const { logletId, end } = segment;
     try {
       const from = await begin(logServers, generation, { logletId, copy });
-      const task = {
-        generation,
-        logletId,
-        target: to.serverId,
-        sources: copy.sources,
-        stripe: copy.to.stripe,
-        pace,
-      };
+      const { sources } = copy;
+      const task = { generation, logletId, target: to, sources, stripe: copy.to.stripe, pace };
       await copyEntries(logServers, task, { from, to: end });
       await assertEqual(logServers, generation, { segment, copy });
       added += Number(end - from);
@@ -50,7 +46,7 @@ export async function deliver(
     progress(`${index + 1} of ${copies.length} segments, ${added} entries, ${pace.rate}`);
   }
   if (failed.length === 0) return { added, healed: 0 };
-  throw new PortError('unavailable', { subject: `copying to ${to.serverId}`, message: failed.join('; ') });
+  throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });
 }
 
 /** Compares digests of every byte that the new store reads back with the source. A copy that differs is dropped. */
@@ -96,8 +92,7 @@ async function begin(
       descriptor,
       close,
       from,
-      ...(lost && { lost }),
-      ...(to.stripe !== undefined && { stripe: to.stripe }),
+      ...omitUndefined({ lost, stripe: to.stripe }),
     }),
   );
   stopIfFenced(generation, begun);
@@ -243,8 +238,6 @@ function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
     message: `${target} ${REFUSED[refusal.code]}`,
   });
 }
-
-const MIB = 1024 * 1024;
 
 /** Measures the copy rate and keeps it below a limit. */
 export class Pace {

@@ -21,7 +21,7 @@ interface RepairInput {
   readonly observed: ClusterObservation;
   /** Servers whose copies are recreated elsewhere, even though they may return. */
   readonly replace?: readonly ServerId[];
-  readonly bandwidthMiB?: number;
+  readonly bandwidthMiB?: number | undefined;
 }
 
 /**
@@ -29,12 +29,8 @@ interface RepairInput {
  * counts toward an acknowledgement). It copies only below ends that are final, because entries above an end that may
  * still move must not be replicated. Pure.
  */
-export function draftRepair({
-  cluster,
-  observed,
-  replace = [],
-  bandwidthMiB,
-}: RepairInput): Draft<RepairPlan> {
+export function draftRepair(input: RepairInput): Draft<RepairPlan> {
+  const { cluster, observed, replace = [], bandwidthMiB } = input;
   const state = deriveState(observed);
   const findings = runChecks(state);
   const unknown = replace.filter((id) => !state.servers.has(id));
@@ -136,16 +132,8 @@ function explainShortfall({ logId }: LogState, segment: Redundancy, state: Clust
   const { index, logletId } = info;
   const beyondHelp = live
     .filter((copy) => !becomesWhole(copy, segment))
-    .map(({ serverId }) => ({
-      server: serverId,
-      because: 'no server that answers has what it lacks' as const,
-    }));
-  return [...absentMembers(info, state), ...beyondHelp].map((one) => ({
-    logId,
-    index,
-    logletId,
-    ...one,
-  }));
+    .map(({ serverId }): Left => ({ server: serverId, because: 'no server that answers has what it lacks' }));
+  return [...absentMembers(info, state), ...beyondHelp].map((one) => ({ logId, index, logletId, ...one }));
 }
 
 type Left = Pick<RepairPlan['left'][number], 'server' | 'because'>;

@@ -14,8 +14,7 @@ import {
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { closeRecordSchema } from '../../../core/codec/shapes.ts';
-import { largest } from '../../../core/compare.ts';
-import type { NodesetMember } from '../../../core/durability.ts';
+import { ascending, grouped, largest } from '../../../core/compare.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { planHead, plannedResult } from '../../../plans/plan.ts';
 
@@ -151,17 +150,13 @@ export function untrimmed(log: LogRepair, { trimPoint, segments }: Chain): LogRe
 
 /** The new copies of one log's segments that go to one server. */
 export interface Delivery {
-  readonly to: NodesetMember;
+  readonly to: ServerId;
   readonly copies: readonly { readonly segment: SegmentRepair; readonly copy: NewCopy }[];
 }
 
 export function listDeliveries({ segments }: LogRepair): Delivery[] {
-  const byServer = new Map<ServerId, { to: NodesetMember; copies: Delivery['copies'][number][] }>();
-  for (const segment of segments)
-    for (const copy of segment.newCopies) {
-      const delivery = byServer.get(copy.to.serverId) ?? { to: copy.to, copies: [] };
-      delivery.copies.push({ segment, copy });
-      byServer.set(copy.to.serverId, delivery);
-    }
-  return [...byServer.values()].sort((a, b) => (a.to.serverId < b.to.serverId ? -1 : 1));
+  const all = segments.flatMap((segment) => segment.newCopies.map((copy) => ({ segment, copy })));
+  return [...grouped(all, ({ copy }) => copy.to.serverId)]
+    .map(([to, copies]) => ({ to, copies }))
+    .sort((a, b) => ascending(a.to, b.to));
 }

@@ -15,6 +15,7 @@ import {
   joinStoreStep,
   keepTrying,
   type RepairInput,
+  readmitStep,
   removeStep,
   setDataAsideStep,
   setPartitionsAsideStep,
@@ -23,7 +24,6 @@ import {
   takeOutStep,
 } from './nodeSteps.ts';
 import { draftCopies, type RestateRepairPlan } from './plan.ts';
-import { readmitStep } from './readmit.ts';
 
 const TRIMMING =
   ' Records that had a copy on a departing node are trimmed once a snapshot covers them, because a new replica would wait forever for a record that is gone. Earlier restore points can then no longer be restored.';

@@ -34,7 +34,7 @@ const CHANGE_AGAIN_MS = 1_000;
 export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
   const { plan, deps, clock } = input;
   const { cluster } = deps;
-  const leaving = (plan.drain ?? []).map(({ id }) => toNodeId(id));
+  const leaving = (plan.drain ?? []).map(({ id }) => ({ id: toNodeId(id) }));
   const count = (state: CopiesState) => plan.partitions.map((id) => copiesOf(state, id, plan.replication));
   const deadline = clock.now() + COPIES_MS;
   const trims = new Map<number, number>();

@@ -67,7 +67,8 @@ export function isStoring({ answering, storageFailed }: CopiesState, id: number)
 }
 
 /** The cluster as it would be if these nodes had been given up. */
-export function withoutNodes(state: CopiesState, ids: readonly number[]): CopiesState {
+export function withoutNodes(state: CopiesState, nodes: readonly { readonly id: number }[]): CopiesState {
+  const ids = nodes.map(({ id }) => id);
   return {
     ...state,
     nodes: state.nodes.map((node) => (ids.includes(node.id) ? { ...node, storageState: 'disabled' } : node)),

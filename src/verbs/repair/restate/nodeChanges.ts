@@ -128,14 +128,7 @@ export function objectToLoss(state: CopiesState, lost: readonly ClusterNode[]): 
     ({ id }) => answering.has(id) && signsOfLife.every(({ nodeId }) => nodeId !== id),
   );
   const isNewLoss = lost.some(({ storageState }) => storageState !== 'disabled');
-  const atRisk = isNewLoss
-    ? listLogsAtRisk(
-        withoutNodes(
-          state,
-          lost.map(({ id }) => id),
-        ),
-      )
-    : [];
+  const atRisk = isNewLoss ? listLogsAtRisk(withoutNodes(state, lost)) : [];
   const alive = [
     ...reachable.map(
       ({ name }) => `${name} is running: stop it first, or move its copies away with \`--remove ${name}\`.`,

@@ -57,10 +57,7 @@ export interface RepairRequest extends NodeRequest {
 export function draftCopies(observed: CopiesState, request: RepairRequest): Draft<RestateRepairPlan> {
   const changes = planNodeChanges(observed, request);
   const { lost, drain, rejoin, readmit, restart, resetPartitions } = changes;
-  const state = withoutNodes(
-    observed,
-    drain.map(({ id }) => id),
-  );
+  const state = withoutNodes(observed, drain);
   const { nodes, answering, chains, table, cluster, snapshots } = state;
   const replication = request.replication ?? chooseReplication(state);
   const replaced = lost.filter(({ storageState }) => storageState !== 'disabled');

@@ -1,7 +1,7 @@
 import { coverageOf, type Span } from '../../../core/archive.ts';
 import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
 import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.ts';
-import type { Observation } from '../../../core/evidence.ts';
+import { listLoglets, type Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { type Cut, findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
@@ -104,9 +104,8 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
 /** A log whose register was lost would be missing from the point, and operators usually restore the newest point. */
 function assertAllRegisters({ registers, servers }: Observation): void {
   const known = new Set(registers.map(({ logId }) => logId));
-  const loglets = servers.flatMap(({ answer }) => (answer.kind === 'answered' ? answer.loglets : []));
   const lost = new Set(
-    loglets.flatMap(({ activatedAt, descriptor: { logId } }) =>
+    listLoglets({ servers }).flatMap(({ activatedAt, descriptor: { logId } }) =>
       activatedAt === undefined || known.has(logId) ? [] : [logId],
     ),
   );

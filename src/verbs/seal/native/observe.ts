@@ -2,9 +2,10 @@ import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { toSegment } from '../../../core/descriptor.ts';
 import { canContinue } from '../../../core/ensemble.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
-import type { Observation } from '../../../core/evidence.ts';
+import { listLoglets, type Observation } from '../../../core/evidence.ts';
 import { FIRST_GENERATION, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
+import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { readBackedUpEnd } from '../../../engines/native/backedUp.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
@@ -17,7 +18,7 @@ import type { SealState } from './plan.ts';
 interface SealRequest {
   readonly logId: LogId;
   /** Defaults to the last loglet. */
-  readonly logletId?: LogletId;
+  readonly logletId?: LogletId | undefined;
 }
 
 /**
@@ -66,11 +67,7 @@ async function chainFor(
 }
 
 function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, 'chain' | 'from' | 'doubts'> {
-  const consent = {
-    acceptLoss: new Set([logId]),
-    acceptUnproven: new Set([logId]),
-    oldMetaStoreDestroyed: false,
-  };
+  const consent = { ...NO_CONSENT, acceptLoss: new Set([logId]), acceptUnproven: new Set([logId]) };
   const rebuilt = reconstructLog(observation, logId, consent);
   if (rebuilt.chain === undefined)
     throw refusal('E_METASTORE_UNAVAILABLE', {
@@ -83,14 +80,9 @@ function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, '
     answer.kind === 'answered' && answer.status.generation ? [answer.status.generation] : [],
   );
   const version = Math.max(1, rebuilt.versionSeen);
+  const generation = greatestGeneration(held) ?? FIRST_GENERATION;
   return {
-    chain: {
-      ...rebuilt.chain,
-      segments: bare,
-      generation: greatestGeneration(held) ?? FIRST_GENERATION,
-      version,
-      generationStart: version,
-    },
+    chain: { ...rebuilt.chain, segments: bare, generation, version, generationStart: version },
     from: 'loglets and caches',
     doubts: rebuilt.problems.filter((one) => one.kind !== 'not sealable').map((one) => one.message),
   };
@@ -105,13 +97,11 @@ async function findTarget(
   if (logletId === undefined || logletId === last.logletId) return { segment: last, place: 'last' };
   const listed = chain.segments.find((segment) => segment.logletId === logletId);
   if (listed !== undefined) return { segment: listed, place: 'earlier' };
-  const { servers } = await observe(cluster, { useRepository: false });
-  for (const { answer } of servers) {
-    if (answer.kind !== 'answered') continue;
-    const found = answer.loglets.find((state) => state.descriptor.logletId === logletId);
-    if (found?.descriptor.logId === logId)
-      return { segment: toSegment(found.descriptor), place: 'not in the chain' };
-  }
+  const copies = listLoglets(await observe(cluster, { useRepository: false }));
+  const found = copies.find(
+    ({ descriptor }) => descriptor.logletId === logletId && descriptor.logId === logId,
+  );
+  if (found !== undefined) return { segment: toSegment(found.descriptor), place: 'not in the chain' };
   throw refusal('E_USAGE', {
     message: `Neither the register of log ${logId} nor any server has a loglet ${logletId}.`,
     hint: '`vlog-dr assess` lists the loglets of a log.',

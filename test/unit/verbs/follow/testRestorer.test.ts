@@ -4,7 +4,7 @@ import { TestRestorer } from '../../../../src/engines/follow/checks/testRestorer
 import { openTestRestores, type TestRestore } from '../../../../src/repository/checks/documents.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { runSubprocess } from '../../../../src/system/subprocess.ts';
-import { findUnrestorable, lastTestRestore } from '../../../../src/verbs/assess/testRestore.ts';
+import { findUnrestorable, lastTestRestore } from '../../../../src/verbs/assess/restorable.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { keysWith } from '../../../support/restateRecords.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -3,7 +3,7 @@ import type { Endpoints } from '../../../../src/cli/app.ts';
 import type { NodeControl } from '../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../src/engines/restate/nodes/local.ts';
 import { examineRestate } from '../../../../src/verbs/doctor/restate.ts';
-import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restateRoutes.ts';
+import { discoverRoutes, parseAddress } from '../../../../src/verbs/init/restate.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 
 const cluster = standingCluster({ held: { 1: [exists(1n, 9n)] }, tail: 10n });

@@ -10,7 +10,7 @@ import type { Repository } from '../../../../src/repository/repository.ts';
 import type { NativePoint } from '../../../../src/repository/restorePoint.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { assess } from '../../../../src/verbs/assess/native/assess.ts';
-import { newestPoint } from '../../../../src/verbs/assess/newestPoint.ts';
+import { newestPoint } from '../../../../src/verbs/assess/restorable.ts';
 import { testRestorePoint } from '../../../../src/verbs/backups/testPoint.ts';
 import { applyRestorePoint, planRestorePoint } from '../../../../src/verbs/restore/native/point/apply.ts';
 import { type CreatedPoint, createNativePoint } from '../../../../src/verbs/restore-point/native/create.ts';

@@ -129,7 +129,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
   const endsLast = helped.some(({ place }) => place === 'last');
   const problems = [
     ...barred,
-    ...state.segments.flatMap(describeDifference),
+    ...state.segments.filter(({ differs }) => differs !== undefined).map(describeDifference),
     ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
     ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
     ...helped
@@ -144,18 +144,21 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     [problems.length === 0 && losing.length > 0 && { kind: 'accept-loss', subject: logId }],
     () => acceptLoss.has(logId),
   );
+  // The ended segments are restored without waiting for a last one that cannot be restored yet.
+  const deferred = !canGoOn && segments.find((one) => one.place === 'last' && isHelped(one));
   const isRefused = problems.length > 0 || given.length < needs.length;
   return {
     schemaVersion: 1,
     kind: 'restore',
     cluster,
     decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
-    problems: [
+    problems: listOf(
       ...problems,
       ...(problems.length > 0 ? [] : losing.map(describeLoss)),
-      ...segments.flatMap(describeDamage),
-      ...describeDeferred(segments, noPlace),
-    ],
+      ...segments.filter(({ damaged }) => damaged.length > 0).map(describeDamage),
+      deferred &&
+        `The last segment, ${deferred.index}, is not restored now, because the log could not continue afterwards. ${noPlace}`,
+    ),
     needs,
     given,
     assumptions: listAssumptions(helped, state),
@@ -179,21 +182,8 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
   const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
   const left = missing.flatMap((gap) => without(gap, held));
   const { index, logletId, start } = segment;
-  return {
-    index,
-    logletId,
-    start,
-    end,
-    place,
-    missing,
-    held,
-    left,
-    objects,
-    bytes,
-    objectsRead,
-    damaged: [...damaged],
-    silent: [...silent].sort(),
-  };
+  const read = { objects, bytes, objectsRead, damaged };
+  return { index, logletId, start, end, place, missing, held, left, ...read, silent: silent.toSorted() };
 }
 
 /**
@@ -230,28 +220,12 @@ function describeLoss({ index, place, left, end, silent }: RestoredSegment): str
   return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
 }
 
-/** Reports that the last segment cannot be restored yet. The ended segments are restored without waiting for it. */
-function describeDeferred(segments: readonly RestoredSegment[], noPlace: string | undefined): string[] {
-  const last = segments.find((one) => one.place === 'last' && isHelped(one));
-  return listOf(
-    last !== undefined &&
-      noPlace !== undefined &&
-      `The last segment, ${last.index}, is not restored now, because the log could not continue afterwards. ${noPlace}`,
-  );
+function describeDifference({ segment, differs }: SegmentInNeed): string {
+  return `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. Bring back a server of the segment, or delete the object that was not written by a backup.`;
 }
 
-function describeDifference({ segment, differs }: SegmentInNeed): string[] {
-  return listOf(
-    differs !== undefined &&
-      `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. Bring back a server of the segment, or delete the object that was not written by a backup.`,
-  );
-}
-
-function describeDamage({ index, damaged }: RestoredSegment): string[] {
-  return listOf(
-    damaged.length > 0 &&
-      `In segment ${index}, ${damaged.length} objects are damaged or missing, and are not used: ${damaged.join(', ')}.`,
-  );
+function describeDamage({ index, damaged }: RestoredSegment): string {
+  return `In segment ${index}, ${damaged.length} objects are damaged or missing, and are not used: ${damaged.join(', ')}.`;
 }
 
 function listAssumptions(

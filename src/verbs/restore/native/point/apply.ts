@@ -17,7 +17,7 @@ import { replaceChain } from '../../../../log/client/reconfigure/install.ts';
 import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
 import { reconfigure } from '../../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../../log/loglets/kinds.ts';
-import { type Copy, stopIfFenced } from '../../../../log/loglets/stores.ts';
+import { askStates, type Copy, stopIfFenced } from '../../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import { encodeLogStep } from '../../../../plans/logSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';
@@ -125,10 +125,7 @@ async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promis
   const stores = new Set(live.candidates.map(({ storeId }) => storeId));
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
     const logletId = restoredLoglet(pointId, log.logId, tries);
-    const replies = await askAll(logServers, logServers.keys(), async (server) => {
-      const [state] = await server.states([logletId]);
-      return state?.answer ?? { ok: false, refusal: { code: 'notProvisioned', logletId } };
-    });
+    const replies = await askStates(logServers, [...logServers.keys()], logletId);
     const held = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value.descriptor] : []))[0];
     if (held !== undefined && !held.nodeset.every(({ storeId }) => stores.has(storeId))) continue;
     const restored = { point: pointId, end: log.end };

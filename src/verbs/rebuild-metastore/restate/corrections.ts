@@ -1,15 +1,19 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import type { SequencerStatus } from '../../../core/restate/evidence.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
+import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import { sameSequencers, sequencersToCorrect, withSequencers } from '../../../core/restate/sequencers.ts';
-import { CHAINS, type Chains, toServerId } from '../../../core/restate/values.ts';
-import { decodeChains } from '../../../engines/restate/format/decode.ts';
-import { patchChains } from '../../../engines/restate/format/encode.ts';
+import { CHAINS, type Chains, NODES, toServerId } from '../../../core/restate/values.ts';
+import { decodeChains, decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
+import { patchChains, patchFeatures, patchNodes } from '../../../engines/restate/format/encode.ts';
+import { detectIdempotentSharding } from '../../../engines/restate/observe/invocations.ts';
 import { findResponders } from '../../../engines/restate/observe/observeLogs.ts';
+import { patchRegister } from '../../../engines/restate/registers/patch.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { TRY_AGAIN_MS } from './fill.ts';
 import type { RegistersApplyInput, SavedInput } from './replan.ts';
+import type { FeatureCheck } from './schema.ts';
 
 /** How long to keep retrying. Other writers, including the cluster controller, also change the chains. */
 const PATIENCE = { forMs: 60_000, everyMs: TRY_AGAIN_MS };
@@ -73,4 +77,30 @@ function chainsIn(register: RegisterValue | undefined): Chains {
     message: `The chains that were just written cannot be read: ${decoded?.problem ?? 'they are gone'}. The nodes have joined with them.`,
     context: { key: CHAINS },
   });
+}
+
+/** Disables the nodes that are marked as disabled in the nodes configuration that this run saved. */
+export async function disableLostNodes(input: SavedInput): Promise<void> {
+  const planned = (await input.keep.load(input.keptAs)).get(NODES);
+  const decoded = decodedOrUndefined(planned, decodeNodes);
+  if (planned === undefined || decoded === undefined) throw new Error(`the run has no ${NODES}`);
+  const lost = decoded.nodes.filter(({ storageState }) => storageState === 'disabled');
+  const changes = new Map(lost.map(({ id, storageState }) => [id, { storageState }]));
+  await patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes), planned.version);
+}
+
+/** Compares the guessed features with stored invocations. After a correction the nodes must be restarted: they read features only at start. */
+export async function checkFeatures(input: SavedInput): Promise<FeatureCheck> {
+  const { deps, clock, plan } = input;
+  const guessed = plan.guessedFeatures ?? [];
+  const detect = () => detectIdempotentSharding(deps.cluster);
+  const isSharded = await attempt(() => retry(clock, { forMs: 20_000, everyMs: 500 }, detect));
+  if (isPortError(isSharded)) return 'unchecked';
+  if (isSharded === undefined) return 'no evidence';
+  if (isSharded === guessed.includes(IDEMPOTENT_SHARDING)) return 'confirmed';
+  const features = isSharded
+    ? [...guessed, IDEMPOTENT_SHARDING]
+    : guessed.filter((name) => name !== IDEMPOTENT_SHARDING);
+  await patchRegister(input, NODES, (bytes, version) => patchFeatures(bytes, version, features));
+  return 'corrected';
 }

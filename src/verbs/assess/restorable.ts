@@ -2,8 +2,12 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import { durationText, momentText } from '../../core/text.ts';
+import { secondsSince } from '../../plans/text.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
+import { describeProblem, KnownDamage } from '../../repository/checks/knownDamage.ts';
+import { checkPoint } from '../../repository/checks/points.ts';
 import type { Repository } from '../../repository/repository.ts';
+import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Assessment } from './result.ts';
 
 /** Reads the result of the last test restore. An unreachable repository is reported as a separate finding. */
@@ -15,9 +19,7 @@ export async function lastTestRestore(
   if (repository === undefined || cluster === undefined) return {};
   const result = await ignorePortError(() => openTestRestores(repository, cluster).newest());
   if (result === undefined) return {};
-  return {
-    testRestore: { ...result, ageSeconds: Math.max(0, Math.round((now - result.startedAt) / 1_000)) },
-  };
+  return { testRestore: { ...result, ageSeconds: secondsSince(result.startedAt, now) } };
 }
 
 /** A test may run for this long even if its interval is shorter. */
@@ -26,10 +28,8 @@ const GRACE_MS = 3_600_000;
 type Found = Pick<Finding, 'code' | 'message'> & { readonly next: NonNullable<Finding['next']> };
 
 /** The findings about the newest restore point and the last test restore. They are the same for both engines. */
-export function findUnrestorable({
-  restorePoint,
-  testRestore,
-}: Pick<Assessment, 'restorePoint' | 'testRestore'>): Found[] {
+export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'testRestore'>): Found[] {
+  const { restorePoint, testRestore } = backups;
   const found: Found[] = [];
   const [problem] = restorePoint?.problems ?? [];
   if (restorePoint !== undefined && problem !== undefined)
@@ -55,4 +55,27 @@ export function findUnrestorable({
       next,
     });
   return found;
+}
+
+/**
+ * Finds the newest restore point of a cluster, and checks that its objects exist. Repository failures are ignored,
+ * because they are reported as a separate finding.
+ */
+export async function newestPoint(
+  repository: Repository | undefined,
+  cluster: CheckedCluster | undefined,
+  now: number,
+): Promise<Pick<Assessment, 'restorePoint'>> {
+  if (repository === undefined || cluster === undefined) return {};
+  try {
+    const newest = (await new RestorePoints(repository).list(String(cluster))).at(-1);
+    if (newest === undefined) return {};
+    const { id, name, at } = newest;
+    const ageSeconds = secondsSince(at, now);
+    const found = await checkPoint(await KnownDamage.read(repository, cluster), newest);
+    const checked = found && { checkedAt: now, problems: found.map(describeProblem) };
+    return { restorePoint: { id, ageSeconds, ...(name !== undefined && { name }), ...checked } };
+  } catch {
+    return {};
+  }
 }
