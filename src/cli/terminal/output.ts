@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import type { Ora } from 'ora';
 import { toJson, toJsonPieces } from '../../core/codec/common.ts';
+import { sumBy } from '../../core/compare.ts';
 import { type Advice, withNext } from '../../core/text.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Output } from '../app.ts';
@@ -42,7 +43,7 @@ function cutTo(
 }
 
 function heightOf(lines: readonly string[], columns: number): number {
-  return lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(widthOf(line) / columns)), 0);
+  return sumBy(lines, (line) => Math.max(1, Math.ceil(widthOf(line) / columns)));
 }
 
 /** Returns the first text that leaves a row for the prompt, or the last text if none does. */

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
@@ -77,7 +78,7 @@ async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Sce
       },
     );
     const { kind, members } = status.metaStore;
-    const metaStore = `${members.length} MetaStore member${members.length === 1 ? '' : 's'} (${kind})`;
+    const metaStore = `${plural(members.length, 'MetaStore member')} (${kind})`;
     const backups = repository === undefined ? 'no backup' : `backups ${snapshots}`;
     return { value: undefined, detail: `${servers} LogServers, ${metaStore}, ${backups}` };
   });

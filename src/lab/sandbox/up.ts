@@ -6,6 +6,7 @@ import { zoneOf } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
+import { plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import { findZooKeeper } from '../../engines/metastore/zookeeper/server.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -91,7 +92,7 @@ async function startAll(app: App, dir: string): Promise<void> {
     openLog(connection, logId(name)).create({ clusterId: connection.cluster.clusterId }),
   );
   const members = state.metaStore.members.length;
-  stage.done(`${state.logServers.length} LogServers, ${members} MetaStore member${members === 1 ? '' : 's'}`);
+  stage.done(`${state.logServers.length} LogServers, ${plural(members, 'MetaStore member')}`);
 }
 
 /**

@@ -1,7 +1,7 @@
 import { grouped } from '../../core/compare.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { logsText } from '../../core/logNames.ts';
-import { durationText, folded, listOf, momentText } from '../../core/text.ts';
+import { durationText, folded, inflect, listOf, momentText } from '../../core/text.ts';
 import { names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import type { AssessedServer, Assessment } from './result.ts';
 
@@ -146,5 +146,5 @@ function partitionsText({ partitions = [] }: Assessment): string[] {
     stuck.length > 0 && `no answer from ${names(stuck)}`,
     unknown.length > 0 && `could not call ${names(unknown)}`,
   );
-  return folded(sentences.join('; '), `Partitions  ${sentences.length === 1 ? 'OK  ' : 'WARN'}  `);
+  return folded(sentences.join('; '), `Partitions  ${inflect(sentences.length, 'OK  ', 'WARN')}  `);
 }

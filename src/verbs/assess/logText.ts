@@ -93,7 +93,7 @@ function layoutText({ kind, stripes, durability }: Segment): string {
   const { host } = LOGLET_TRAITS[kind ?? 'native'];
   if (host !== undefined) return `on ${host}`;
   const policy = durability ?? 'policy unknown';
-  return stripes === undefined ? policy : `${stripes} ${stripes === 1 ? 'stripe' : 'stripes'}, ${policy}`;
+  return stripes === undefined ? policy : `${plural(stripes, 'stripe')}, ${policy}`;
 }
 
 /** A segment is `DOWN` rather than `LOST` as long as unreachable servers may still hold its missing entries. */

@@ -1,4 +1,5 @@
 import type { AlarmMessage } from '../../cli/webhook.ts';
+import { sumBy } from '../../core/compare.ts';
 import type { Assessment } from './result.ts';
 import { assessTexts } from './text.ts';
 
@@ -66,7 +67,7 @@ function computeRate(before: Assessment, now: Assessment): Pick<Watched, 'entrie
     return log.tail === null || old.tail === null ? [] : [Number(log.tail - old.tail)];
   });
   if (seconds <= 0 || grown.length === 0) return {};
-  return { entriesPerSecond: Math.round(grown.reduce((sum, one) => sum + one, 0) / seconds) };
+  return { entriesPerSecond: Math.round(sumBy(grown, (one) => one) / seconds) };
 }
 
 function timeOf({ takenAt }: Assessment): string {

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Cli, Files, Servers } from '../../cli/app.ts';
 import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { FIRST_GENERATION } from '../../core/generation.ts';
@@ -136,7 +137,7 @@ function pointTestedText(
   { ok, point, logs, problems, durationMs }: PointTested,
   isRestored: boolean,
 ): string {
-  const bytes = logs.reduce((sum, log) => sum + log.bytes, 0);
+  const bytes = sumBy(logs, (log) => log.bytes);
   return [
     ok
       ? `OK: ${pointTitle(point)} was restored into a temporary cluster, and every entry was read back.`

@@ -8,6 +8,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
 import type { LogletState } from '../../core/logletState.ts';
+import { plural } from '../../core/text.ts';
 import { type BackupDeps, backupDeps, findSnapshot, formatId } from '../../engines/backups.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { REPORTED } from '../../engines/native/verifyBackups.ts';
@@ -279,7 +280,7 @@ async function compareWithRegister(
     lost: `The MetaStore has no chain of log ${logId}, so there is no live chain to compare with.`,
     older: `The register of log ${logId} is at version ${register?.version}, which is older than this snapshot (version ${version}).`,
     diverged: `The register of log ${logId} (version ${register?.version}) does not continue this snapshot (version ${version}): their histories differ.`,
-    newer: `The register of log ${logId} is ${behind} ${behind === 1 ? 'version' : 'versions'} ahead, at version ${register?.version}.`,
+    newer: `The register of log ${logId} is ${plural(behind, 'version')} ahead, at version ${register?.version}.`,
   } as const;
   const kind = state === 'lost' ? 'unproven' : state === 'newer' ? 'behind' : 'mismatch';
   return { standing, behind, problems: [{ kind, message: fields[state] }] };

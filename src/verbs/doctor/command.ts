@@ -6,7 +6,7 @@ import { asFailure, attempt, DrError, isFailure, isPortError, reasonOf } from '.
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { logsText } from '../../core/logNames.ts';
-import { folded, momentText, plural } from '../../core/text.ts';
+import { folded, inflect, momentText, plural } from '../../core/text.ts';
 import { type AnyConnection, type Connection, restateDeps } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { heldLog, mapLimit } from '../../engines/native/observePoint.ts';
@@ -84,7 +84,7 @@ async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<
     const open = openRuns(runs);
     const newest = open.at(-1);
     if (newest === undefined) return passed(check, plural(runs.length, 'run'));
-    const detail = `${open.length} ${open.length === 1 ? 'run was' : 'runs were'} not finished; resume the newest with \`vlog-dr runs resume ${newest.runId}\``;
+    const detail = `${open.length} ${inflect(open.length, 'run was', 'runs were')} not finished; resume the newest with \`vlog-dr runs resume ${newest.runId}\``;
     return warned(check, detail);
   } catch (error) {
     if (!(error instanceof DrError)) throw error;

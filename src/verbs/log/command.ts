@@ -9,7 +9,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { logletId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import { appendCommand } from '../../core/reconstruct/holdings.ts';
-import { listOf } from '../../core/text.ts';
+import { listOf, plural } from '../../core/text.ts';
 import { openLog } from '../../engines/connection.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
@@ -169,7 +169,7 @@ export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [nam
   const next = file === undefined ? undefined : appendCommand(logId, file);
   const message = listOf(
     `Log ${name}, ${holdingText(held)}.`,
-    `${file === undefined ? 'Printed' : `Written to ${file}`}: ${written.entries} ${written.entries === 1 ? 'entry' : 'entries'}, every checksum verified.`,
+    `${file === undefined ? 'Printed' : `Written to ${file}`}: ${plural(written.entries, 'entry')}, every checksum verified.`,
     written.missing.length > 0 && `None of the sources that were read has ${intervals(written.missing)}.`,
     next !== undefined && `To append them at the end of the log: \`${next}\``,
   ).join('\n');

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import type { Segment } from '../../core/chain.ts';
 import { durabilitySchema, type Frozen, logletKindSchema, nodesetSchema } from '../../core/codec/common.ts';
 import { LOGLET_TRAITS } from '../../core/logletKinds.ts';
+import { plural } from '../../core/text.ts';
 import { names, nodesetText } from '../../plans/text.ts';
 
 /** The kind and the stores of a loglet, as plans and results show it. */
@@ -32,5 +33,5 @@ export function placementText({ logletKind, stripes, nodeset, durability }: Plac
   const { host } = LOGLET_TRAITS[logletKind ?? 'native'];
   if (host !== undefined) return `the ${host} ensemble ${names(nodeset.map(({ serverId }) => serverId))}`;
   const where = nodesetText(nodeset, durability);
-  return stripes === undefined ? where : `${where}, in ${stripes} ${stripes === 1 ? 'stripe' : 'stripes'}`;
+  return stripes === undefined ? where : `${where}, in ${plural(stripes, 'stripe')}`;
 }

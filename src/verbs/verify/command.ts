@@ -208,7 +208,7 @@ async function checkBackups(
     );
     const origins = await TaskPool.each(logs, LOGS_AT_A_TIME, (log) => checkOrigins(snapshots, log));
     problems.push(...origins.flat());
-    return { problems, snapshots: backups.logs.reduce((sum, log) => sum + log.snapshots, 0) };
+    return { problems, snapshots: sumBy(backups.logs, (log) => log.snapshots) };
   } catch (error) {
     // An unreachable repository is already reported as a finding.
     if (!isFailure(error)) throw error;

@@ -11,6 +11,7 @@ import { listed } from '../../core/logNames.ts';
 import { liveCopies, liveMembers } from '../../core/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../core/reconstruct/logletInfo.ts';
 import { givenTail } from '../../core/reconstruct/segments.ts';
+import { inflect } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Compared, type CopySpan, common, compareCopies } from '../../engines/native/compareCopies.ts';
 import { ranges } from '../../plans/text.ts';
@@ -193,7 +194,7 @@ function openProblems({ logId }: LogState, info: LogletInfo): VerifyProblem[] {
   const open = liveMembers(info).filter((copy) => copy.state.close === undefined);
   if (open.length === 0) return [];
   const servers = open.map((copy) => copy.serverId);
-  const message = `${listed(servers)} ${servers.length === 1 ? 'does' : 'do'} not know that segment ${info.index} of log ${logId} has ended.`;
+  const message = `${listed(servers)} ${inflect(servers.length, 'does', 'do')} not know that segment ${info.index} of log ${logId} has ended.`;
   const about = { logId, logletId: info.logletId, servers };
   return [{ weighs: 'note', kind: 'not closed', ...about, message, next: nextCommand('repair') }];
 }

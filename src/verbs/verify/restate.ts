@@ -1,5 +1,5 @@
 import type { Span } from '../../core/archive.ts';
-import { ascending } from '../../core/compare.ts';
+import { ascending, sumBy } from '../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../core/errors.ts';
 import { logId as asLogId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
@@ -73,8 +73,8 @@ export async function verifyRestate({ deps, clock, probe }: RestateVerifyRequest
     checked: {
       logs: logs.length,
       segments: checks.length,
-      copies: checks.reduce((sum, { copies }) => sum + copies, 0),
-      positions: checks.reduce((sum, { positions }) => sum + Number(positions), 0),
+      copies: sumBy(checks, ({ copies }) => copies),
+      positions: sumBy(checks, ({ positions }) => Number(positions)),
       entries: 0,
       bytes: 0,
       descriptors: 0,

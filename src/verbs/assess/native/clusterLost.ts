@@ -6,7 +6,7 @@ import type { Finding, FindingCode } from '../../../core/findings/finding.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import { listed, logsText } from '../../../core/logNames.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
-import { listOf, momentText } from '../../../core/text.ts';
+import { inflect, listOf, momentText } from '../../../core/text.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { Repository } from '../../../repository/repository.ts';
@@ -138,7 +138,7 @@ export async function withUnfinishedRestore(
     for (const logId of all) mended.add(logId);
     open.push({
       code: 'RESTORE_UNFINISHED',
-      message: `The restore of point ${point} is not finished: ${logsText(logs)} ${logs.length === 1 ? 'is' : 'are'} still missing. The logs that exist are complete.`,
+      message: `The restore of point ${point} is not finished: ${logsText(logs)} ${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.`,
       next: nextCommand('restore', '--to', point),
     });
   }

@@ -1,5 +1,5 @@
 import { describeService } from '../../../core/findings/service.ts';
-import { durationText, momentText } from '../../../core/text.ts';
+import { durationText, inflect, momentText } from '../../../core/text.ts';
 import { intervals, names, versionsText } from '../../../plans/text.ts';
 import { logPicture, takingText } from '../logText.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
@@ -190,7 +190,7 @@ function marginItems(log: AssessedLog): string[] {
 function marginText({ sealable, lossesUntilUnsealable: losses }: AssessedLog['segments'][number]): string {
   if (!sealable) return 'The last segment cannot be sealed with the reachable servers.';
   if (losses === null) return 'No loss of servers can make the last segment unsealable.';
-  return `${losses} more ${losses === 1 ? 'loss' : 'losses'} of servers would make the last segment unsealable.`;
+  return `${losses} more ${inflect(losses, 'loss')} of servers would make the last segment unsealable.`;
 }
 
 /** A section without content is omitted. */

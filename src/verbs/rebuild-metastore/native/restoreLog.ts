@@ -9,6 +9,7 @@ import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { type Holding, listSides } from '../../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
+import { plural } from '../../../core/text.ts';
 import {
   awaitsSnapshot,
   extendLog,
@@ -88,7 +89,7 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
     },
     installed.from({
       name: 'install',
-      describe: `Write the chain of ${log.segments.length} segment${log.segments.length === 1 ? '' : 's'} as version ${log.version}.`,
+      describe: `Write the chain of ${plural(log.segments.length, 'segment')} as version ${log.version}.`,
       run: (input) => install(input, log),
     }),
     {

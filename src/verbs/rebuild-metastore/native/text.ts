@@ -306,7 +306,7 @@ function otherSideText(logId: LogId, written: WrittenFile | undefined): string[]
       ? ''
       : ` No server returned ${intervals(missing)}, so those entries are not in the file.`;
   return listOf(
-    `The other side of log ${logId} is sealed. Its entries are in ${file}: ${entries} ${entries === 1 ? 'entry' : 'entries'}.${lacking}`,
+    `The other side of log ${logId} is sealed. Its entries are in ${file}: ${plural(entries, 'entry')}.${lacking}`,
     entries !== 0 &&
       `To append them at the end of the log, if their owners agree: \`${appendCommand(logId, file)}\``,
   );

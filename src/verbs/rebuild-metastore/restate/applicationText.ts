@@ -1,6 +1,6 @@
 import { grouped } from '../../../core/compare.ts';
 import type { NamedInvocation } from '../../../core/restate/records.ts';
-import { listOf, momentText, plural } from '../../../core/text.ts';
+import { inflect, listOf, momentText, plural } from '../../../core/text.ts';
 import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
 
 /** Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has the full lists. */
@@ -41,7 +41,7 @@ function describeKeys(invocations: readonly NamedInvocation[]): string {
   const keys = [...new Set(invocations.flatMap(({ key }) => key ?? []))].sort();
   if (keys.length === 0) return '';
   const more = keys.length > KEYS_SHOWN ? ` and ${keys.length - KEYS_SHOWN} more` : '';
-  return `, with ${keys.length === 1 ? 'key' : 'keys'} ${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`;
+  return `, with ${inflect(keys.length, 'key')} ${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`;
 }
 
 export function describeApplication(result: ApplicationResult): string[] {

@@ -1,3 +1,4 @@
+import { sumBy } from '../../../core/compare.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { missingStepSchema, restartNode } from '../../../engines/restate/nodes/nodeControl.ts';
 import { observeRestate } from '../../../engines/restate/observe/observe.ts';
@@ -177,7 +178,7 @@ export function restartSteps(
 
 /** A partition applies its fillers before it can have a leader. This allows one millisecond per filler. */
 function fillerMs({ logs }: RegistersPlan): number {
-  return logs.reduce((sum, { fillers }) => sum + Number(fillers?.count ?? 0n), 0);
+  return sumBy(logs, ({ fillers }) => Number(fillers?.count ?? 0n));
 }
 
 /**

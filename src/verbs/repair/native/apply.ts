@@ -1,7 +1,7 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { type Chain, findSegment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
-import { grouped } from '../../../core/compare.ts';
+import { grouped, sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { capital, logsText } from '../../../core/logNames.ts';
@@ -85,8 +85,8 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
       const done = results.flatMap(({ optional }) => (optional as Amount | undefined) ?? []);
       const after = draftRepair({ ...plan, observed: await observeCluster(cluster) });
       return {
-        added: done.reduce((sum, one) => sum + one.added, 0),
-        healed: done.reduce((sum, one) => sum + one.healed, 0),
+        added: sumBy(done, (one) => one.added),
+        healed: sumBy(done, (one) => one.healed),
         failed,
         left: after.left,
         again: after.decision !== 'nothing to do',
@@ -211,7 +211,7 @@ async function giveDescriptor(
 
 /** Formats a repair plan for the operator to review. */
 export function repairText(plan: RepairPlan): string {
-  const segments = plan.logs.reduce((sum, log) => sum + log.segments.length, 0);
+  const segments = sumBy(plan.logs, (log) => log.segments.length);
   return [
     titleOf(plan, segments === 0 ? 'no segment can be repaired' : `repair ${plural(segments, 'segment')}`),
     ...leftText(plan.left),
@@ -227,7 +227,7 @@ function silentText({ left, replace }: RepairPlan): string[] {
   ];
   if (silent.every((id) => replace.includes(id))) return [];
   return [
-    `  If ${names(silent)} ${silent.length === 1 ? 'does' : 'do'} not return soon, run \`vlog-dr repair --replace ${silent.join(',')}\` to recreate the copies that ${silent.length === 1 ? 'it' : 'they'} held on other servers.`,
+    `  If ${names(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, run \`vlog-dr repair --replace ${silent.join(',')}\` to recreate the copies that ${inflect(silent.length, 'it', 'they')} held on other servers.`,
   ];
 }
 

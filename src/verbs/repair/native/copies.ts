@@ -1,6 +1,6 @@
 import { holds, without } from '../../../core/archive.ts';
 import type { Chain, Segment } from '../../../core/chain.ts';
-import { omitUndefined } from '../../../core/compare.ts';
+import { omitUndefined, sumBy } from '../../../core/compare.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
@@ -222,7 +222,7 @@ export async function copyEntries(
     next += BigInt(chunk.entries.length);
     // Skip the lost positions that the copy was provisioned without, because no source has them.
     next = reply.value.corrupt?.find((span) => holds([span], next))?.to ?? next;
-    await task.pace?.spend(chunk.entries.reduce((sum, { payload }) => sum + payload.length, 0));
+    await task.pace?.spend(sumBy(chunk.entries, ({ payload }) => payload.length));
   }
 }
 

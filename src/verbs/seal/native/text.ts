@@ -1,5 +1,5 @@
 import { describeDurability } from '../../../core/durability.ts';
-import { listOf } from '../../../core/text.ts';
+import { inflect, listOf } from '../../../core/text.ts';
 import { endingText, names, settleText, titleOf } from '../../../plans/text.ts';
 import { gapsText } from './gaps.ts';
 import type { SealPlan, SealStep } from './plan.ts';
@@ -36,7 +36,7 @@ function memberText(member: SealPlan['members'][number]): string {
 
 function marginText({ lossesUntilUnsealable: losses }: SealPlan): string {
   if (losses === undefined) return 'Sealable, even if more servers are lost.';
-  return `Sealable. It becomes unsealable after ${losses} more server ${losses === 1 ? 'loss' : 'losses'}.`;
+  return `Sealable. It becomes unsealable after ${losses} more server ${inflect(losses, 'loss')}.`;
 }
 
 export function sealedText(plan: SealPlan, step: SealStep): string {

@@ -1,6 +1,6 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../../core/archive.ts';
 import type { Chain, Segment } from '../../../../core/chain.ts';
-import { largest } from '../../../../core/compare.ts';
+import { largest, sumBy } from '../../../../core/compare.ts';
 import { refusal } from '../../../../core/errors.ts';
 import {
   deriveState,
@@ -155,7 +155,7 @@ async function readHeld(
     held: within(wanted, without(wanted, gaps)),
     objectsRead: namesDigest(used),
     objects: used.length,
-    bytes: used.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    bytes: sumBy(used, ({ sizeBytes }) => sizeBytes),
     damaged: checked.damaged,
   };
 }

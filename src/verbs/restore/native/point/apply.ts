@@ -1,7 +1,7 @@
 import type { Output } from '../../../../cli/app.ts';
 import type { Chain, Entry } from '../../../../core/chain.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
-import { smallest } from '../../../../core/compare.ts';
+import { smallest, sumBy } from '../../../../core/compare.ts';
 import { type Descriptor, toSegment } from '../../../../core/descriptor.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { DrError, isPortError } from '../../../../core/errors.ts';
@@ -150,7 +150,7 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
     stopIfFenced(descriptor.generation, replies);
     if (agreed(replies).size < lagging.length) throw notEverywhere(log.logId, describeReplies(replies));
     for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
-    refill.progress(entries.reduce((sum, { payload }) => sum + payload.length, 0));
+    refill.progress(sumBy(entries, ({ payload }) => payload.length));
   }
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
   if (short.length > 0) throw notEverywhere(log.logId, `${short.join(', ')} did not store all of them`);
