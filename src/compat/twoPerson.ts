@@ -1,6 +1,6 @@
 import { type Command, confirmApply } from '../cli/app.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
-import { approvalCode } from '../guide/approvalCode.ts';
+import { approvalCode } from '../guide/approval.ts';
 import type { App } from '../verbs/app.ts';
 import { describeSavedPlan } from '../verbs/runs/command.ts';
 import { decodePlanFile } from '../verbs/savedPlans.ts';

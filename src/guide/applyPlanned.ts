@@ -68,16 +68,13 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
       runner.say(made.text);
       // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
       for (const flag of missing) await askConsent(context, step, item, flag);
-    } else if ((await isApplied(context, step, work, made)) && !leavesOut(made.plan)) return;
+      continue;
+    }
+    const confirm = confirmFor(context, step, item, made);
+    runner.say(commandText(runner.commandLine(['apply', made.file])));
+    const isApplied = await unlessOutOfDate(context, step, work, () => runner.apply(made.file, confirm));
+    if (isApplied && !leavesOut(made.plan)) return;
   }
-}
-
-/** Returns false if the plan's evidence has changed in the meantime, so that it must be made again. */
-async function isApplied(context: Context, step: RunStep, work: Work, made: Planned): Promise<boolean> {
-  const { runner } = context;
-  const confirm = confirmFor(context, step, work.item, made);
-  runner.say(commandText(runner.commandLine(['apply', made.file])));
-  return await unlessOutOfDate(context, step, work, () => runner.apply(made.file, confirm));
 }
 
 /** Records the run of a plan. Returns false if the plan is out of date and must be made again. */
@@ -169,15 +166,9 @@ function isApplicable(plan: AnyPlan): boolean {
 async function askConsent(context: Context, step: RunStep, item: string, flag: ConsentFlag): Promise<void> {
   const { kind, subject } = decodeConsent(flag);
   const word = listOf<string>(kind, subject).join(' ');
-  await ask(context, {
-    step: step.id,
-    item,
-    question: flag,
-    kind: 'typed',
-    message: `The plan needs ${flag}. Type ${word} to accept that risk:`,
-    word,
-    explanation: consentExplained(flag, findOffer(step, flag) ?? ''),
-  });
+  const message = `The plan needs ${flag}. Type ${word} to accept that risk:`;
+  const explanation = consentExplained(flag, findOffer(step, flag) ?? '');
+  await ask(context, { step: step.id, item, question: flag, kind: 'typed', message, word, explanation });
 }
 
 /** Returns the playbook's explanation of a consent, if the step offers that consent. */
@@ -191,15 +182,8 @@ function confirmFor(context: Context, step: RunStep, item: string, made: Planned
   return async ({ message, word }) => {
     await requireApproval(context, step, item, made);
     if (context.options.yes) return true;
-    await ask(context, {
-      step: step.id,
-      item,
-      question: 'apply',
-      kind: 'typed',
-      message,
-      word,
-      explanation: stepExplained(step),
-    });
+    const explanation = stepExplained(step);
+    await ask(context, { step: step.id, item, question: 'apply', kind: 'typed', message, word, explanation });
     return true;
   };
 }

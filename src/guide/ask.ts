@@ -40,12 +40,10 @@ export async function answerTo(context: Context, question: Question): Promise<Pi
   const { runner, options } = context;
   const prepared = options.answers?.answers[answerKey(question)];
   if (prepared !== undefined) return { value: accepted(question, prepared), by: 'answers' };
-  if (!runner.prompter.interactive && options.dryRun && question.initial !== undefined) {
-    runner.say(wouldBeAskedText(question.message, question.choices, question.initial));
-    return { value: question.initial, by: 'flag' };
-  }
-  if (!runner.prompter.interactive) throw nobodyAnswers(question);
-  return { value: await askPerson(context, question), by: 'person' };
+  if (runner.prompter.interactive) return { value: await askPerson(context, question), by: 'person' };
+  if (!options.dryRun || question.initial === undefined) throw nobodyAnswers(question);
+  runner.say(wouldBeAskedText(question.message, question.choices, question.initial));
+  return { value: question.initial, by: 'flag' };
 }
 
 async function askPerson({ runner, progress }: Context, question: Question): Promise<AnswerValue> {
@@ -148,15 +146,9 @@ export async function askFor(context: Context, step: AskStep): Promise<void> {
   const isPrepared = context.options.answers?.answers[step.id] !== undefined;
   // Naming servers is a statement about each of them, so the operator is asked even if there is only one.
   if (choices?.length === 1 && only !== undefined && !takesSeveral(step) && !isPrepared) {
-    await context.record(`answer ${step.id}`, async () => ({
-      type: 'answer',
-      step: step.id,
-      question: '',
-      value: only,
-      by: 'only choice',
-    }));
-    context.runner.say(`  ${step.question} ${only} (the only choice).`);
-    return;
+    const answer: Answer = { type: 'answer', step: step.id, question: '', value: only, by: 'only choice' };
+    await context.record(`answer ${step.id}`, async () => answer);
+    return context.runner.say(`  ${step.question} ${only} (the only choice).`);
   }
   const named = choices?.map((value) => ({ value, title: value }));
   // A dry run never chooses for the operator. Steps that depend on the answer are reported as not planned.

@@ -4,7 +4,7 @@ import type { Assessment } from '../verbs/assess/result.ts';
 import { codesIn, holds, unmet } from './conditions.ts';
 import type { Playbook } from './format.ts';
 
-const NO_ANSWERS = { answers: new Map(), files: new Map() } as const;
+export const NO_ANSWERS = { answers: new Map(), files: new Map() } as const;
 
 /** Returns the playbooks that fit the assessment, the most urgent first. Pure. */
 export function fitting(playbooks: readonly Playbook[], assessment: Assessment): Playbook[] {
@@ -49,19 +49,12 @@ const DRIVER = { native: 'native', restate: 'Restate' } as const;
 /** Throws `E_PLAYBOOK_UNFIT` if the playbook does not fit the assessment, and names the playbooks that do. */
 export function assertFits(playbook: Playbook, assessment: Assessment, others: readonly Playbook[]): void {
   const driver = assessment.cluster.engine;
+  const refuse = (why: string) => unfit(`Playbook ${playbook.id} ${why}`, assessment, others);
+  const supported = playbook.drivers.map((one) => DRIVER[one]).join(' and ');
   if (!playbook.drivers.includes(driver))
-    throw unfit(
-      `Playbook ${playbook.id} is for ${playbook.drivers.map((one) => DRIVER[one]).join(' and ')} clusters, and ${assessment.cluster.name} is a ${DRIVER[driver]} one.`,
-      assessment,
-      others,
-    );
+    throw refuse(`is for ${supported} clusters, and ${assessment.cluster.name} is a ${DRIVER[driver]} one.`);
   const reasons = unmet(playbook.appliesWhen, { assessment, ...NO_ANSWERS });
-  if (reasons.length === 0) return;
-  throw unfit(
-    `Playbook ${playbook.id} does not fit the state of the cluster: ${reasons.join(' ')}`,
-    assessment,
-    others,
-  );
+  if (reasons.length > 0) throw refuse(`does not fit the state of the cluster: ${reasons.join(' ')}`);
 }
 
 /** Builds the error that refuses a step or a playbook, and lists the playbooks that fit instead. */

@@ -34,12 +34,13 @@ export const playbookLintCommand: Command<App> = async (app, paths) => {
     const { playbook, problems } = await readPlaybook(app, file);
     const id = playbook?.id ?? null;
     const other = id === null ? undefined : seen.get(id);
-    const twice =
-      other === undefined
-        ? []
-        : [{ path: 'id', expected: `an id that ${other} does not have`, received: `"${id}"` }];
+    const twice = other !== undefined && {
+      path: 'id',
+      expected: `an id that ${other} does not have`,
+      received: `"${id}"`,
+    };
     if (id !== null) seen.set(id, file);
-    files.push({ file, id, problems: [...problems, ...twice] });
+    files.push({ file, id, problems: listOf(...problems, twice) });
   }
   const ok = files.every(({ problems }) => problems.length === 0);
   app.out.result({ ok, files }, () =>

@@ -219,13 +219,8 @@ async function ask(
   question: { message: string; choices: readonly Choice[]; explanation: string },
 ): Promise<string> {
   const initial = question.choices[0]?.value ?? '';
-  const reply = await runner.ask({
-    ...question,
-    kind: 'choose',
-    initial,
-    canGoBack: false,
-    flag: '`vlog-dr playbook run ID`',
-  });
+  const flag = '`vlog-dr playbook run ID`';
+  const reply = await runner.ask({ ...question, kind: 'choose', initial, canGoBack: false, flag });
   if (reply.kind === 'answer' && typeof reply.value === 'string') return reply.value;
   throw refusal('E_INTERRUPTED', {
     message: 'The guide was stopped.',

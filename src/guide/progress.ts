@@ -101,15 +101,14 @@ export class Progress {
     for (const event of events) this.add(event);
   }
 
-  add(event: PlaybookEvent): void {
+  add<Event extends PlaybookEvent>(event: Event): Event {
     if (event.type === 'back') {
       const from = this.#order.indexOf(event.to);
       this.#events = this.#events.filter(
         (one) => one.type !== 'back' && this.#order.indexOf(one.step) < from,
       );
-    } else {
-      this.#events.push(event);
-    }
+    } else this.#events.push(event);
+    return event;
   }
 
   /** The events that have not been withdrawn, oldest first. */

@@ -104,7 +104,16 @@ function asked(playbook: Playbook, events: readonly TimedEvent[]): string {
     if (event.type === 'back')
       return [[momentText(at), 'Went back', `to \`${event.to}\`; later answers were discarded`, '']];
     if (event.type !== 'answer') return [];
-    return [[momentText(at), questionOf(playbook, event), answerText(event.value), BY[event.by]]];
+    return [
+      [
+        momentText(at),
+        questionOf(playbook, event),
+        typeof event.value === 'string'
+          ? `\`${event.value}\``
+          : event.value.map((one) => `\`${one}\``).join(', '),
+        BY[event.by],
+      ],
+    ];
   });
   return table(['When', 'Question', 'Answer', 'By'], rows);
 }
@@ -113,10 +122,6 @@ function questionOf(playbook: Playbook, answer: EventOf<'answer'>): string {
   const step = playbook.steps.find((one) => one.id === answer.step);
   if (answer.question !== '') return `\`${answer.question}\` of "${step?.title ?? answer.step}"`;
   return step?.do === 'decide' || step?.do === 'ask' ? step.question : (step?.title ?? answer.step);
-}
-
-function answerText(value: string | readonly string[]): string {
-  return typeof value === 'string' ? `\`${value}\`` : value.map((one) => `\`${one}\``).join(', ');
 }
 
 function steps(playbook: Playbook, events: readonly TimedEvent[]): string {

@@ -8,28 +8,22 @@ import type { App } from '../verbs/app.ts';
 import { hasBegun } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';
-import { type Context, gatherInput, Navigation, type PlaybookOptions } from './context.ts';
+import { type Context, gatherInput, Navigation } from './context.ts';
 import { upgradePlaybook } from './earlierPlaybooks.ts';
-import type { Playbook, Step } from './format.ts';
+import type { Step } from './format.ts';
 import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
 import { manual, run, type StepEnd } from './run.ts';
 import { incompleteText, leftOutText, stepHead, wouldStopText } from './text.ts';
 
-/** The result of a playbook run. `runId` is absent for a dry run, which is not journaled. */
-export interface SessionResult extends Ended {
-  readonly runId?: string;
-}
-
-interface Session {
-  readonly playbook: Playbook;
-  readonly options: PlaybookOptions;
-  readonly context: Pick<Context, 'runner' | 'playbooks'>;
-}
+type Session = Pick<Context, 'runner' | 'playbook' | 'playbooks' | 'options'>;
 
 /** Runs a playbook from its beginning, under a journal of its own. */
-export async function beginPlaybook(app: App, session: Session): Promise<SessionResult> {
+export async function beginPlaybook(app: App, session: Session): Promise<Ended> {
   const { playbook, options } = session;
-  if (options.dryRun) return walkWithout(session);
+  if (options.dryRun) {
+    const progress = new Progress(playbook);
+    return walk({ ...session, progress, record: async (_, make) => progress.add(await make()) });
+  }
   const config = await app.anyConfig();
   const saved: PlaybookRun = {
     schemaVersion: 1,
@@ -40,14 +34,7 @@ export async function beginPlaybook(app: App, session: Session): Promise<Session
   const run = await app
     .playbookRuns(config)
     .open({ command: runCommand(playbook.id), cluster }, toJson(saved, 2));
-  return journaled(app, session, run, []);
-}
-
-/** Resumes an earlier run at the point where its journal ends. */
-export async function resumePlaybook(app: App, runId: string, session: Session): Promise<SessionResult> {
-  const store = app.playbookRuns(await app.anyConfig());
-  const { records } = await store.show(runId);
-  return await journaled(app, session, await store.resume(runId), records);
+  return walkJournaled(app, session, run, []);
 }
 
 /** The playbook and the options that a run was begun with. Throws `E_BAD_JOURNAL` or `E_UNKNOWN_VERSION`. */
@@ -65,21 +52,20 @@ export function eventsIn(records: readonly JournalRecord[]): PlaybookEvent[] {
   return listEvents(records).map(({ event }) => event);
 }
 
-async function journaled(
+/** Continues a run at the point where its journal, `records`, ends. */
+export async function walkJournaled(
   app: App,
-  { playbook, options, context }: Session,
+  session: Session,
   run: OpenRun,
   records: readonly JournalRecord[],
-): Promise<SessionResult> {
+): Promise<Ended> {
   const { runId, journal } = run;
-  const progress = new Progress(playbook, eventsIn(records));
+  const progress = new Progress(session.playbook, eventsIn(records));
   // Step names must be unique within a journal, even across resumes.
   let count = new Set(records.flatMap((record) => (record.type === 'begin' ? [record.step] : []))).size;
   const record: Context['record'] = async (label, make) => {
     count += 1;
-    const event = await journal.step(`${count} ${label}`, make, neverTwice);
-    progress.add(event);
-    return event;
+    return progress.add(await journal.step(`${count} ${label}`, make, neverTwice));
   };
   // The first outcome counts: the end of the walk, its failure, or an interrupt.
   let finished: Promise<void> | undefined;
@@ -93,7 +79,7 @@ async function journaled(
     await finish('interrupted');
   });
   try {
-    const ended = await walk({ ...context, playbook, options, progress, record, runId });
+    const ended = await walk({ ...session, progress, record, runId });
     await finish('done');
     return { ...ended, runId };
   } catch (error) {
@@ -115,17 +101,9 @@ function neverTwice(): never {
   throw new Error('a step of a playbook has a name that was used before');
 }
 
-async function walkWithout({ playbook, options, context }: Session): Promise<SessionResult> {
-  const progress = new Progress(playbook);
-  const record: Context['record'] = async (_, make) => {
-    const event = await make();
-    progress.add(event);
-    return event;
-  };
-  return await walk({ ...context, playbook, options, progress, record });
-}
-
 export interface Ended {
+  /** Absent for a dry run, which is not journaled. */
+  readonly runId?: string;
   readonly outcome: 'done' | 'stopped by decision';
   /** If a decision ended the playbook, its description of the resulting state. */
   readonly because?: string;
@@ -190,15 +168,11 @@ async function doStep(context: Context, step: Step): Promise<void> {
   await finish(context, step, { outcome: 'done' });
 }
 
-async function finish({ runner, record }: Context, step: Step, { outcome, because }: StepEnd): Promise<void> {
+async function finish({ runner, record }: Context, step: Step, end: StepEnd): Promise<void> {
+  const { outcome, because } = end;
   if (outcome === 'already so') runner.say('  Nothing to do: the cluster is already in this state.');
   if (outcome === 'incomplete') runner.say(incompleteText(because));
-  await record(`finish ${step.id}`, async () => ({
-    type: 'finished',
-    step: step.id,
-    outcome,
-    ...(because !== undefined && { because }),
-  }));
+  await record(`finish ${step.id}`, async () => ({ type: 'finished', step: step.id, ...end }));
 }
 
 /** Reopens the last question that may still be answered differently, and every step after it. */

@@ -4,14 +4,14 @@ import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import type { App } from '../verbs/app.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import { answerKey } from './ask.ts';
-import { assertFits } from './choose.ts';
+import { assertFits, NO_ANSWERS } from './choose.ts';
 import { holds } from './conditions.ts';
-import type { Context, PlaybookOptions, Runner } from './context.ts';
+import type { Context, Runner } from './context.ts';
 import type { Playbook, Step } from './format.ts';
 import { parseAnswers } from './parse.ts';
 import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
-import { beginPlaybook, loadRun, resumePlaybook, type SessionResult } from './session.ts';
+import { beginPlaybook, type Ended, loadRun, walkJournaled } from './session.ts';
 import { concludedText, introText } from './text.ts';
 
 type Given = Pick<Context, 'runner' | 'playbooks'>;
@@ -25,13 +25,9 @@ export async function startPlaybook(
   const answers = await answersFor(app, options, playbook);
   assertFits(playbook, await runner.observe(), playbooks);
   runner.say(introText(playbook));
-  const request: PlaybookOptions = {
-    answers,
-    yes: app.flags.yes,
-    dryRun: options.flag('dryRun'),
-    twoPerson: options.flag('twoPerson'),
-  };
-  const result = await beginPlaybook(app, { playbook, options: request, context: { runner, playbooks } });
+  const [dryRun, twoPerson] = [options.flag('dryRun'), options.flag('twoPerson')];
+  const request = { answers, yes: app.flags.yes, dryRun, twoPerson };
+  const result = await beginPlaybook(app, { runner, playbook, playbooks, options: request });
   return conclude(app, runner, playbook, result);
 }
 
@@ -41,15 +37,14 @@ export async function continuePlaybook(
   options: Options<Declaring<'answers'>>,
   { runner, playbooks, runId }: Given & { readonly runId: string },
 ): Promise<ExitCode> {
-  const { planJson } = await app.playbookRuns(await app.anyConfig()).show(runId);
+  const store = app.playbookRuns(await app.anyConfig());
+  const { planJson } = await store.show(runId);
   const { playbook, options: begunWith } = loadRun(runId, planJson);
   const answers = await answersFor(app, options, playbook);
   const request = { answers, yes: app.flags.yes, ...begunWith, dryRun: false };
-  const result = await resumePlaybook(app, runId, {
-    playbook,
-    options: request,
-    context: { runner, playbooks },
-  });
+  const { records } = await store.show(runId);
+  const session = { runner, playbook, playbooks, options: request };
+  const result = await walkJournaled(app, session, await store.resume(runId), records);
   return conclude(app, runner, playbook, result);
 }
 
@@ -66,12 +61,7 @@ async function answersFor(app: App, options: Options<Declaring<'answers'>>, play
  * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that every step is complete and the cluster is
  * healthy.
  */
-async function conclude(
-  app: App,
-  runner: Runner,
-  playbook: Playbook,
-  result: SessionResult,
-): Promise<ExitCode> {
+async function conclude(app: App, runner: Runner, playbook: Playbook, result: Ended): Promise<ExitCode> {
   const assessment = await runner.observe();
   const { outcome, because, runId, events } = result;
   const isDry = runId === undefined;
@@ -108,8 +98,7 @@ function stepResult(
     exit,
     ...(runId !== undefined && { runId }),
   }));
-  if (finished === undefined) return { step: id, title, outcome: 'not reached', commands };
-  const { outcome, because } = finished;
+  const { outcome = 'not reached', because } = finished ?? {};
   return { step: id, title, outcome, ...(because !== undefined && { because }), commands };
 }
 
@@ -118,9 +107,8 @@ function stepResult(
  * intact.
  */
 export function afterwardsNow({ afterwards = [] }: Playbook, assessment: Assessment): string[] {
-  const input = { assessment, answers: new Map(), files: new Map() };
   return afterwards.flatMap((one) => {
     if (typeof one === 'string') return [one];
-    return holds(one.when, input) ? [one.text] : [];
+    return holds(one.when, { assessment, ...NO_ANSWERS }) ? [one.text] : [];
   });
 }

@@ -16,10 +16,8 @@ export function paragraph(text: string, label: string): string[] {
     .trim()
     .split(/\n\s*\n/)
     .map((part) => part.replace(/\s+/g, ' '));
-  return [
-    ...folded(first, label),
-    ...rest.flatMap((part) => ['', ...folded(part, ' '.repeat(label.length))]),
-  ];
+  const indent = ' '.repeat(label.length);
+  return [...folded(first, label), ...rest.flatMap((part) => ['', ...folded(part, indent)])];
 }
 
 /** The heading of a step: its number, phase and title, and why it is needed. */

@@ -83,18 +83,16 @@ async function saveRecord(
 
 function storyText({ out }: App, result: DrillResult): string {
   const { title, seed, verdict, expected, problems, dir, steps } = result;
+  const rows = steps.map((one) => [
+    one.ok ? 'ok' : 'FAILED',
+    one.step,
+    durationText(one.elapsedMs),
+    one.detail,
+  ]);
   return [
     `${title} (seed ${seed})`,
     '',
-    out.table(
-      ['', 'step', 'took', 'result'],
-      steps.map(({ step, ok, elapsedMs, detail }) => [
-        ok ? 'ok' : 'FAILED',
-        step,
-        durationText(elapsedMs),
-        detail,
-      ]),
-    ),
+    out.table(['', 'step', 'took', 'result'], rows),
     '',
     `RTO      ${rtoText(result)}`,
     `RPO      ${rpoText(result)}`,
@@ -108,13 +106,10 @@ function storyText({ out }: App, result: DrillResult): string {
 function rtoText({ rtoMs, phases, outageMs, ended }: DrillResult): string {
   if (rtoMs === null) return ended === 'stopped by decision' ? 'none: nothing may be applied' : 'not reached';
   const { detectedMs, plannedMs, recoveredMs, completedMs } = phases;
-  const parts = [
-    ['seen', detectedMs],
-    ['planned', plannedMs],
-    ['applied', recoveredMs],
-    ['whole', completedMs],
-  ] as const;
-  const told = parts.flatMap(([word, ms]) => (ms === null ? [] : [`${word} ${durationText(ms)}`]));
+  const parts = { seen: detectedMs, planned: plannedMs, applied: recoveredMs, whole: completedMs };
+  const told = Object.entries(parts).flatMap(([word, ms]) =>
+    ms === null ? [] : [`${word} ${durationText(ms)}`],
+  );
   const outage =
     outageMs === null ? '' : `; longest time without an acknowledgement ${durationText(outageMs)}`;
   return `${durationText(rtoMs)} to the first append after the recovery (${told.join(', ')})${outage}`;

@@ -165,24 +165,19 @@ const PACE_MS = 50;
 /** Starts a client that appends throughout the disaster and knows nothing about it. */
 function startLoad(scene: Scene, { clients }: Scenario): BackgroundLoad {
   const ending = new AbortController();
-  const log = openLog(scene.access.connection, scene.logId, {
-    mayReconfigure: clients !== 'only wait',
-  });
+  const log = openLog(scene.access.connection, scene.logId, { mayReconfigure: clients !== 'only wait' });
   const running = runLoad({ ...loadOptions(scene), log, pauseMs: PACE_MS, signal: ending.signal });
-  let isRunning = true;
   // `stop` reports a failure of the load. Until then, the failure must not become an unhandled rejection.
-  const ended = () => {
-    isRunning = false;
-  };
-  running.then(ended, ended);
+  const stop = () => ending.abort();
+  running.then(stop, stop);
   // Also stop if the drill is interrupted. Otherwise an append would continue while the cluster is shut down.
-  scene.app.signal.addEventListener('abort', () => ending.abort(), { once: true });
+  scene.app.signal.addEventListener('abort', stop, { once: true });
   return {
     stop: () => {
       ending.abort();
       return running;
     },
-    isRunning: () => isRunning && !ending.signal.aborted,
+    isRunning: () => !ending.signal.aborted,
   };
 }
 

@@ -1,9 +1,8 @@
 import type { Playbook } from '../../guide/format.ts';
-import { playbookEventSchema } from '../../guide/progress.ts';
+import { listEvents } from '../../guide/progress.ts';
 import type { JournalRecord } from '../../plans/runs/journal.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import { detect, findOperator, recover } from './recovery.ts';
-import type { DrillResult } from './result.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 import { longestSilence, type Oracle, PROVEN, statedLoss, type Told, toVerdict, worst } from './truth.ts';
 
@@ -79,11 +78,19 @@ export async function play<S extends DrillStage>(
     const kinds = value.applied.map(({ kind }) => kind).join(', ') || 'nothing to apply';
     return { value, detail: `${value.ended}: ${kinds}` };
   });
-  const times = { disasterAt, detectedAt, ...playbookTimes(records, operator.playbook) };
+  const times = playbookTimes(records, operator.playbook);
   const isBack = ended === 'done';
   await clients.followUp?.(operator.results);
   const appendedAt = isBack ? await clients.answeredSince(times.recoveredAt ?? detectedAt) : undefined;
-  tell({ ...timesOf({ ...times, appendedAt }), ended, runId });
+  const since = (at: number | undefined) => (at === undefined ? null : Math.max(0, at - disasterAt));
+  const phases = {
+    detectedMs: since(detectedAt),
+    plannedMs: since(times.plannedAt),
+    recoveredMs: since(times.recoveredAt),
+    appendedMs: since(appendedAt),
+    completedMs: since(times.completedAt),
+  };
+  tell({ phases, rtoMs: phases.appendedMs, ended, runId });
   const oracle = await clients.end(operator, isBack, { applied, detectedAt });
   const { findings } = await operator.runner.observe();
   const outage = { from: disasterAt, to: appendedAt ?? clock.now() };
@@ -103,45 +110,18 @@ export async function play<S extends DrillStage>(
   return { playbook: operator.playbook, records };
 }
 
-interface Times extends PlaybookTimes {
-  readonly disasterAt: number;
-  readonly detectedAt: number;
-  readonly appendedAt: number | undefined;
-}
-
-function timesOf(times: Times): Pick<DrillResult, 'phases' | 'rtoMs'> {
-  const since = (at: number | undefined) => (at === undefined ? null : Math.max(0, at - times.disasterAt));
-  const phases = {
-    detectedMs: since(times.detectedAt),
-    plannedMs: since(times.plannedAt),
-    recoveredMs: since(times.recoveredAt),
-    appendedMs: since(times.appendedAt),
-    completedMs: since(times.completedAt),
-  };
-  return { phases, rtoMs: phases.appendedMs };
-}
-
-interface PlaybookTimes {
-  /** When the first plan was ready for review. */
-  readonly plannedAt?: number;
-  /** When the last step that makes the log available again finished. Steps that restore redundancy come later. */
-  readonly recoveredAt?: number;
-  readonly completedAt?: number;
-}
-
 /** Reads the times from the journal of the playbook run, in which every record has a timestamp. */
-function playbookTimes(records: readonly JournalRecord[], playbook: Playbook): PlaybookTimes {
-  const recovering = new Set(
-    playbook.steps.filter((step) => step.phase !== 'reconstitution').map((step) => step.id),
+function playbookTimes(records: readonly JournalRecord[], playbook: Playbook) {
+  const recovering = playbook.steps.filter(({ phase }) => phase !== 'reconstitution').map(({ id }) => id);
+  const events = listEvents(records).filter(
+    ({ event }) => 'step' in event && recovering.includes(event.step),
   );
-  const times: { -readonly [K in keyof PlaybookTimes]: PlaybookTimes[K] } = {};
-  for (const record of records) {
-    if (record.type === 'end' && record.outcome === 'done') times.completedAt = record.at;
-    if (record.type !== 'done') continue;
-    const event = playbookEventSchema.safeParse(record.result).data;
-    if (event === undefined || !('step' in event) || !recovering.has(event.step)) continue;
-    if (event.type === 'planned') times.plannedAt ??= record.at;
-    if (event.type === 'finished' && event.outcome !== 'left out') times.recoveredAt = record.at;
-  }
-  return times;
+  return {
+    /** When the first plan was ready for review. */
+    plannedAt: events.find(({ event }) => event.type === 'planned')?.at,
+    /** When the last step that makes the log available again finished. Steps that restore redundancy come later. */
+    recoveredAt: events.findLast(({ event }) => event.type === 'finished' && event.outcome !== 'left out')
+      ?.at,
+    completedAt: records.findLast((record) => record.type === 'end' && record.outcome === 'done')?.at,
+  };
 }

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { Options } from '../../cli/options.ts';
 import { unattendedPrompter } from '../../cli/terminal/prompter.ts';
+import { NO_ANSWERS } from '../../guide/choose.ts';
 import { createRunner } from '../../guide/commandRunner.ts';
 import { unmet } from '../../guide/conditions.ts';
 import type { Runner } from '../../guide/context.ts';
 import { findPlaybook, loadPlaybooks } from '../../guide/library.ts';
 import type { AnswersFile } from '../../guide/progress.ts';
 import { beginPlaybook } from '../../guide/session.ts';
-import type { JournalRecord } from '../../plans/runs/journal.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
@@ -43,8 +43,7 @@ const DETECT_MS = 120_000;
 
 /** Repeats the assessment until it shows the disaster, that is, until the playbook's conditions are met. */
 export async function detect({ app }: DrillStage, { runner, playbook }: Operator): Promise<Assessment> {
-  const listUnmet = (assessment: Assessment): string[] =>
-    unmet(playbook.appliesWhen, { assessment, answers: new Map(), files: new Map() });
+  const listUnmet = (assessment: Assessment) => unmet(playbook.appliesWhen, { assessment, ...NO_ANSWERS });
   const observe = async (earlier: number): Promise<Assessment> => {
     // The runner would return its cached assessment.
     if (earlier > 0) await runner.anew(async () => {});
@@ -59,20 +58,8 @@ export async function detect({ app }: DrillStage, { runner, playbook }: Operator
   );
 }
 
-export interface Recovered {
-  readonly runId: string;
-  readonly ended: 'done' | 'stopped by decision';
-  readonly records: readonly JournalRecord[];
-  /** The plans that were applied, oldest first. */
-  readonly applied: readonly AnyPlan[];
-}
-
 /** Runs the playbook unattended. When the playbook waits for a manual action, the scenario's `byHand` performs it. */
-export async function recover<S extends DrillStage>(
-  scene: S,
-  scenario: ScenarioOn<S>,
-  operator: Operator,
-): Promise<Recovered> {
+export async function recover<S extends DrillStage>(scene: S, scenario: ScenarioOn<S>, operator: Operator) {
   const { app, playbook, playbooks } = operator;
   const runner: Runner = {
     ...operator.runner,
@@ -85,27 +72,17 @@ export async function recover<S extends DrillStage>(
         await scene.app.clock.sleep(POLL_MS, scene.app.signal);
       }),
   };
-  const answers = await answersFor(scene, scenario);
-  const { runId, outcome } = await beginPlaybook(app, {
-    playbook,
-    options: { answers, yes: true, dryRun: false },
-    context: { runner, playbooks },
-  });
+  const given = typeof scenario.answers === 'function' ? await scenario.answers(scene) : scenario.answers;
+  const answers: AnswersFile = { schemaVersion: 1, playbook: scenario.playbook, answers: given ?? {} };
+  const options = { answers, yes: true, dryRun: false };
+  const { runId, outcome } = await beginPlaybook(app, { runner, playbook, playbooks, options });
   if (runId === undefined) throw new Error('a run of a playbook without a journal');
   const config = await app.anyConfig();
   const { head, records } = await app.playbookRuns(config).show(runId);
   return { runId, ended: outcome, records, applied: await appliedSince(app, head.at) };
 }
 
-async function answersFor<S>(scene: S, { answers = {}, playbook }: ScenarioOn<S>): Promise<AnswersFile> {
-  const given = typeof answers === 'function' ? await answers(scene) : answers;
-  const copied = Object.entries(given).map(
-    ([step, answer]) => [step, typeof answer === 'string' ? answer : [...answer]] as const,
-  );
-  return { schemaVersion: 1, playbook, answers: Object.fromEntries(copied) };
-}
-
-/** Returns the plans that were applied since the playbook began. Earlier plans belong to the preparation. */
+/** Returns the plans that were applied since the playbook began, oldest first. Earlier plans belong to the preparation. */
 async function appliedSince(app: App, since: number): Promise<AnyPlan[]> {
   const store = app.runs(await app.anyConfig());
   const applied: AnyPlan[] = [];

@@ -129,10 +129,8 @@ function findDifferences(register: Chain | undefined, rebuilt: Chain | undefined
     byIndex.delete(segment.index);
     // A segment below the trim point does not have to be rebuilt.
     const isTrimmed = segment.end !== undefined && segment.end <= register.trimPoint;
-    if (found === undefined && isTrimmed) return [];
-    return found === undefined
-      ? [`Segment ${segment.index} would be missing.`]
-      : segmentDiffers(segment, found);
+    if (found !== undefined) return segmentDiffers(segment, found);
+    return isTrimmed ? [] : [`Segment ${segment.index} would be missing.`];
   });
   const extra = [...byIndex.keys()].map((index) => `Segment ${index} is in no register.`);
   const all = [...differences, ...extra];
@@ -142,15 +140,9 @@ function findDifferences(register: Chain | undefined, rebuilt: Chain | undefined
 function segmentDiffers(registered: Segment, rebuilt: Segment): string[] {
   if (registered.logletId !== rebuilt.logletId)
     return [`Segment ${registered.index} would be ${rebuilt.logletId} instead of ${registered.logletId}.`];
-  if (registered.start !== rebuilt.start || registered.end !== rebuilt.end)
-    return [
-      `Segment ${registered.index} would run from ${rebuilt.start} ${endText(rebuilt)} instead of from ${registered.start} ${endText(registered)}.`,
-    ];
-  return [];
-}
-
-function endText({ end }: Segment): string {
-  return end === undefined ? 'on' : `to ${end}`;
+  const range = ({ start, end }: Segment) => `from ${start} ${end === undefined ? 'on' : `to ${end}`}`;
+  if (registered.start === rebuilt.start && registered.end === rebuilt.end) return [];
+  return [`Segment ${registered.index} would run ${range(rebuilt)} instead of ${range(registered)}.`];
 }
 
 /** The result of `drill shadow`: how the chains that a rebuild would produce now compare with the live ones. */

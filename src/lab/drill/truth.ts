@@ -3,6 +3,7 @@ import { hasConsent } from '../../core/consent.ts';
 import { assertNever } from '../../core/errors.ts';
 import { type Interval, isWithin } from '../../core/evidence.ts';
 import type { LogId, Position } from '../../core/ids.ts';
+import { listOf } from '../../core/text.ts';
 import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
@@ -150,15 +151,13 @@ export function findWrongClaims(
   { expect, verdict, ended }: Claims,
   { lost, what }: { readonly lost: number; readonly what: string },
 ): string[] {
-  return [
-    ...(ended === 'done' ? [] : [`The playbook ended as "${ended}", not as "done".`]),
-    ...(verdict === expect.verdict
-      ? []
-      : [`The verdict was ${verdict}, but should have been ${expect.verdict}.`]),
-    ...(expect.loss === 'none' && lost > 0
-      ? [`${lost} acknowledged ${what} are gone, although this scenario allows no loss.`]
-      : []),
-  ];
+  return listOf(
+    ended !== 'done' && `The playbook ended as "${ended}", not as "done".`,
+    verdict !== expect.verdict && `The verdict was ${verdict}, but should have been ${expect.verdict}.`,
+    expect.loss === 'none' &&
+      lost > 0 &&
+      `${lost} acknowledged ${what} are gone, although this scenario allows no loss.`,
+  );
 }
 
 /** The result of reading the acknowledged entries back, in the order of their acknowledgement. */
@@ -173,14 +172,11 @@ export function judge(words: Claims, { lost, acked }: ReadBack): Told {
   const unstated = lost.filter((position) => !isWithin(stated, position));
   const gone = new Set(lost);
   const oldest = acked.find(({ position }) => gone.has(position))?.at ?? disasterAt;
-  const problems = [
+  const problems = listOf(
     ...findWrongClaims(words, { lost: lost.length, what: 'entries' }),
-    ...(unstated.length === 0
-      ? []
-      : [
-          `${unstated.length} acknowledged entries are gone although no plan reported them, the first at ${unstated[0]}.`,
-        ]),
-  ];
+    unstated.length > 0 &&
+      `${unstated.length} acknowledged entries are gone although no plan reported them, the first at ${unstated[0]}.`,
+  );
   return {
     problems,
     ok: problems.length === 0,

@@ -3,6 +3,7 @@ import type { Command, Output } from '../../cli/app.ts';
 import type { Declaring } from '../../cli/declarations.ts';
 import { type Options, parseLogId, toFlag, usageError } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { logsText } from '../../core/logNames.ts';
@@ -153,7 +154,8 @@ export const lose: Command<App, 'sandbox lose-metastore'> = async (app, _, optio
   const access = await startableSandbox(app, dir);
   const request = { stayDown: options.flag('stayDown'), keep: options.count('keep') ?? 0 };
   const isRestate = access.sandbox.state.restate !== undefined;
-  const result = await (isRestate ? loseOfRestate : loseMetaStore)(access, request);
+  const empty = isRestate ? (await import('./restate/lostDisks.ts')).loseMetadata : loseMetaStore;
+  const result = await empty(access, request);
   app.out.result(result, () => {
     const fresh =
       result.startedEmpty.length > 0
@@ -164,11 +166,6 @@ export const lose: Command<App, 'sandbox lose-metastore'> = async (app, _, optio
   });
   return EXIT.done;
 };
-
-async function loseOfRestate(...request: Parameters<typeof loseMetaStore>) {
-  const { loseMetadata } = await import('./restate/lostDisks.ts');
-  return await loseMetadata(...request);
-}
 
 async function restored(app: App, access: SandboxAccess): Promise<ExitCode> {
   await restoreCopy(access);
@@ -247,10 +244,7 @@ function parseS3(options: Options<'sandbox up'>): Pick<UpRequest['policy'], 's3'
   const region = options.text('repoRegion');
   if (endpoint === undefined && region === undefined) return {};
   return {
-    s3: {
-      ...(endpoint !== undefined && { endpoint, pathStyle: true }),
-      ...(region !== undefined && { region }),
-    },
+    s3: { ...(endpoint !== undefined && { endpoint, pathStyle: true }), ...omitUndefined({ region }) },
   };
 }
 
@@ -259,8 +253,7 @@ function parseRequest(options: Options<'sandbox up'>): UpRequest {
   const zones = options.count('zones', 1) ?? 1;
   if (zones > servers) throw usageError(`${zones} zones need at least as many servers, not ${servers}.`);
   const nodesetSize = options.count('nodesetSize', 1) ?? Math.min(3, servers);
-  if (options.text('metadataNodes') !== undefined)
-    throw usageError('--metadata-nodes applies only to Restate clusters.');
+  options.refuse(['metadataNodes'], 'applies only to Restate clusters');
   const repository = options.text('repo');
   return {
     dir: options.required('dir'),

@@ -1,7 +1,7 @@
 import { cp, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import { lastSegment } from '../../core/chain.ts';
+import { type Entry, lastSegment } from '../../core/chain.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
@@ -41,10 +41,7 @@ export async function corruptEntries(
   });
 }
 
-interface Stored {
-  readonly position: Position;
-  readonly payload: Uint8Array;
-}
+type Stored = Pick<Entry, 'position' | 'payload'>;
 
 async function oldestEntries(dataDir: string, logId: LogId, count: number): Promise<Stored[]> {
   const store = await openStoreReadOnly(dataDir, owner);
@@ -76,21 +73,15 @@ async function copiesIn(store: StoreReader, logId: LogId) {
 async function flipBits(dataFile: string, entries: readonly Stored[]): Promise<Position[]> {
   const bytes = await readFile(dataFile);
   const file = await open(dataFile, 'r+');
-  const damaged: Position[] = [];
   try {
-    for (const { position, payload } of entries) {
-      let isHit = false;
-      for (let at = bytes.indexOf(payload); at >= 0; at = bytes.indexOf(payload, at + 1)) {
+    for (const { payload } of entries)
+      for (let at = bytes.indexOf(payload); at >= 0; at = bytes.indexOf(payload, at + 1))
         await file.write(Uint8Array.of((bytes[at] ?? 0) ^ 0x10), 0, 1, at);
-        isHit = true;
-      }
-      if (isHit) damaged.push(position);
-    }
     await file.sync();
   } finally {
     await file.close();
   }
-  return damaged;
+  return entries.filter(({ payload }) => bytes.indexOf(payload) >= 0).map(({ position }) => position);
 }
 
 /** The id of the process that serves the copy. `down` finds it like any other process. */

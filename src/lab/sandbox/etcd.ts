@@ -8,7 +8,7 @@ import type { Clock } from '../../system/ports.ts';
 import { programInPath } from '../../system/processes.ts';
 import { retry } from '../../system/retry.ts';
 import { metaStoreDataOf, type Sandbox, urlOf } from './layout.ts';
-import { answers, readState, startProcess } from './processes.ts';
+import { answers, isMajorityRunning, startProcess } from './processes.ts';
 import type { SandboxState } from './results.ts';
 
 /** A member does not respond until it has found a majority. If no majority is running, stop waiting after this time. */
@@ -40,7 +40,7 @@ export async function startEtcdMember(
   const joined = hasData ? undefined : await joinAnew(member, members, clock);
   const startedAt = clock.now();
   const isAlone = async () =>
-    clock.now() - startedAt > ALONE_MS && (await countRunning(sandbox, members)) * 2 <= members.length;
+    clock.now() - startedAt > ALONE_MS && !(await isMajorityRunning(sandbox, members));
   await startProcess({ sandbox, clock }, id, {
     args: buildFlags(sandbox, members, member, joined),
     program: { path, env: cleanEnvironment() },
@@ -64,11 +64,6 @@ export function describeEtcdMember({ id, port, peerPort }: EtcdMember) {
   return { name: id, clientUrl: urlOf(port), peerUrl: urlOf(peerPort), dataDir: `metastore/${id}` };
 }
 
-async function countRunning(sandbox: Sandbox, members: readonly EtcdMember[]): Promise<number> {
-  const states = await Promise.all(members.map(({ id }) => readState(sandbox, id)));
-  return states.filter(({ state }) => state === 'running').length;
-}
-
 /** The request timeout. etcd drops a membership change that coincides with an election, and never responds to it. */
 const REJOIN_ASK_MS = 2_000;
 const POLL_MS = 250;
@@ -77,11 +72,7 @@ const PATIENCE_MS = 30_000;
 
 const memberListSchema = z.object({
   members: z.array(
-    z.object({
-      ID: z.string(),
-      peerURLs: z.array(z.string()),
-      clientURLs: z.array(z.string()).default([]),
-    }),
+    z.object({ ID: z.string(), peerURLs: z.array(z.string()), clientURLs: z.array(z.string()).default([]) }),
   ),
 });
 

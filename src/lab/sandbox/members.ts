@@ -10,6 +10,8 @@ import { metaStoreDataOf, openSandbox, paths, requireMember, type Startable } fr
 import { startProcess } from './processes.ts';
 import { startZooKeeperMember } from './zookeeper.ts';
 
+type Connector = Pick<App, 'connectTo' | 'clock'>;
+
 /** A sandbox with drivers for its members, created from its own configuration. The sandbox commands work on this. */
 export interface SandboxAccess extends Startable {
   readonly logServers: ReadonlyMap<ServerId, LogServer>;
@@ -58,7 +60,7 @@ async function answers(ask: () => Promise<unknown>): Promise<boolean> {
  * another.
  */
 export async function accessSandbox(
-  app: Pick<App, 'connectTo' | 'clock'>,
+  app: Connector,
   dir: string,
   request?: { readonly create: boolean },
 ): Promise<SandboxAccess & { readonly connection: Connection }> {
@@ -82,10 +84,7 @@ export async function accessSandbox(
 }
 
 /** Opens a sandbox of any engine, for the commands that start members. */
-export async function startableSandbox(
-  app: Pick<App, 'connectTo' | 'clock'>,
-  dir: string,
-): Promise<Startable> {
+export async function startableSandbox(app: Connector, dir: string): Promise<Startable> {
   const sandbox = await openSandbox(dir);
   if (sandbox.state.restate === undefined) return await accessSandbox(app, dir);
   const { restateSandbox } = await import('./restate/members.ts');

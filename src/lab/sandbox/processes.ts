@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { request } from 'undici';
 import { DrError } from '../../core/errors.ts';
+import { isMajority } from '../../core/placement/tolerance.ts';
 import { LocalProcesses } from '../../system/localProcesses.ts';
 import { BIN } from '../../system/machine.ts';
 import type { Clock } from '../../system/ports.ts';
@@ -73,4 +74,12 @@ async function failedStart(dir: string, id: string, what: string): Promise<DrErr
     hint: `Its output is in ${file}.`,
     context: { id, output: file },
   });
+}
+
+export async function isMajorityRunning(
+  sandbox: Sandbox,
+  members: readonly { id: string }[],
+): Promise<boolean> {
+  const states = await Promise.all(members.map(({ id }) => readState(sandbox, id)));
+  return isMajority(states.filter(({ state }) => state === 'running').length, members.length);
 }

@@ -19,22 +19,20 @@ import { ensembleUrl } from './zookeeper.ts';
 
 export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
   const { dir, state } = sandbox;
+  const listStatus = (all: readonly { id: string; port: number }[]) =>
+    Promise.all(all.map((member) => statusOf(member, memberDataDir(sandbox, member.id))));
   const statusOf = async (member: { id: string; port: number }, dataDir: string): Promise<MemberStatus> => {
     const { id, port } = member;
     const found = await readState(sandbox, id);
     const url = 'electionPort' in member ? ensembleUrl([member]) : urlOf(port);
     return { id, url, state: found.state, pid: found.pid ?? null, dataDir };
   };
-  const members = await Promise.all(
-    state.metaStore.members.map((member) => statusOf(member, metaStoreDataOf(sandbox, member.id))),
-  );
+  const members = await listStatus(state.metaStore.members);
   return {
     dir,
     config: paths.config(dir),
     clusterId: state.clusterId,
-    logServers: await Promise.all(
-      state.logServers.map((server) => statusOf(server, paths.logServerData(dir, server.id))),
-    ),
+    logServers: await listStatus(state.logServers),
     metaStore: {
       kind: state.metaStore.kind,
       endpoints: members.map((member) => member.url),
@@ -45,9 +43,7 @@ export async function sandboxStatus(sandbox: Sandbox): Promise<SandboxStatus> {
     ...(state.zookeeper && {
       zookeeper: {
         url: ensembleUrl(state.zookeeper.members),
-        members: await Promise.all(
-          state.zookeeper.members.map((member) => statusOf(member, memberDataDir(sandbox, member.id))),
-        ),
+        members: await listStatus(state.zookeeper.members),
       },
     }),
     repository: state.repository ?? null,

@@ -5,7 +5,7 @@ import { ZooKeeperSession } from '../../log/zookeeper/session.ts';
 import { succeeds } from '../../system/durableFile.ts';
 import { freePorts } from '../../system/network.ts';
 import { memberDataDir, type Startable } from './layout.ts';
-import { readState, startProcess } from './processes.ts';
+import { isMajorityRunning, startProcess } from './processes.ts';
 import type { ZooKeeperMember } from './results.ts';
 
 /** The smallest ensemble that survives the loss of one member. */
@@ -44,17 +44,13 @@ export async function startZooKeeperMember(
   const port = members[index]?.port;
   if (port === undefined) throw new Error(`${id} is not a ZooKeeper member of this sandbox`);
   const installed = await findZooKeeper();
-  const hasMajority = async (): Promise<boolean> => {
-    const states = await Promise.all(members.map((member) => readState(sandbox, member.id)));
-    return 2 * states.filter(({ state }) => state === 'running').length > members.length;
-  };
   await startProcess({ sandbox, clock }, id, {
     args: await prepareZooKeeperServer(installed, members, index, memberDataDir(sandbox, id)),
     program: { path: installed.java, env: process.env },
     ready: async () => {
       const { state } = await readServerStatus({ host: '127.0.0.1', port }, { timeoutMs: 1_000 });
       if (state === 'serving' && (await canCommit(port))) return true;
-      if (state === 'noQuorum' && !(await hasMajority())) return true;
+      if (state === 'noQuorum' && !(await isMajorityRunning(sandbox, members))) return true;
       // Frequent polls would take CPU time from the JVMs that are starting.
       await clock.sleep(100);
       return false;
@@ -64,9 +60,5 @@ export async function startZooKeeperMember(
 
 async function canCommit(port: number): Promise<boolean> {
   const session = new ZooKeeperSession({ url: ensembleUrl([{ port }]), timeoutMs: 5_000 });
-  try {
-    return await succeeds(session.sync());
-  } finally {
-    await session.close();
-  }
+  return await succeeds(session.sync()).finally(() => session.close());
 }

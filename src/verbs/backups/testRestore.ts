@@ -280,7 +280,7 @@ async function compareWithRegister(
     lost: `The MetaStore has no chain of log ${logId}, so there is no live chain to compare with.`,
     older: `The register of log ${logId} is at version ${register?.version}, which is older than this snapshot (version ${version}).`,
     diverged: `The register of log ${logId} (version ${register?.version}) does not continue this snapshot (version ${version}): their histories differ.`,
-    newer: `The register of log ${logId} is ${plural(behind, 'version')} ahead, at version ${register?.version}.`,
+    newer: `The register of log ${logId} is ${plural(behind ?? 0, 'version')} ahead, at version ${register?.version}.`,
   } as const;
   const kind = state === 'lost' ? 'unproven' : state === 'newer' ? 'behind' : 'mismatch';
   return { standing, behind, problems: [{ kind, message: fields[state] }] };
