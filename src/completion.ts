@@ -57,9 +57,9 @@ function longFlag(text: string): string {
   return /--[a-z-]+/.exec(text)?.[0] ?? text;
 }
 
-/** One line of a `case` over the first two words of the command line. */
-function caseLine(path: string, does: string): string {
-  return `    ${path.includes(' ') ? `"${path}"` : `"${path} "*`}) ${does} ;;`;
+/** One line of a `case` over the first two words of the command line, each followed by a space. */
+function caseLine(path: string, does: string, isPrefix = !path.includes(' ')): string {
+  return `    "${path} "${isPrefix ? '*' : ''}) ${does} ;;`;
 }
 
 function bash({ groups, flags, kinds }: Completions): string {
@@ -67,7 +67,7 @@ function bash({ groups, flags, kinds }: Completions): string {
     .filter(([, verbs]) => verbs.length > 0)
     .map(([group, verbs]) => `    ${group}) words="${verbs.join(' ')}" ;;`);
   const flagCases = Object.entries(flags).map(([path, all]) => caseLine(path, `words="${all.join(' ')}"`));
-  const kindCases = Object.entries(kinds).map(([path, kind]) => caseLine(path, `kind=${kind}`));
+  const kindCases = Object.entries(kinds).map(([path, kind]) => caseLine(path, `kind=${kind}`, true));
   return `# bash completion for vlog-dr: eval "$(vlog-dr completion bash)"
 _vlog_dr() {
   # The line as it was typed: bash cuts words at colons, and names have some.
@@ -79,7 +79,7 @@ _vlog_dr() {
     kind=logs
   elif [[ $current == -* ]]; then
     case "$command " in
-${flagCases.join('\n').replaceAll('") ', ' ") ')}
+${flagCases.join('\n')}
     esac
   elif (( place == 1 )); then
     words="${Object.keys(groups).join(' ')}"
@@ -88,7 +88,7 @@ ${flagCases.join('\n').replaceAll('") ', ' ") ')}
 ${groupCases.join('\n')}
     esac
     [[ -z $words ]] && case "$command " in
-${kindCases.join('\n').replaceAll('") ', ' "*) ')}
+${kindCases.join('\n')}
     esac
   fi
   if [[ -n $kind ]]; then

@@ -1,4 +1,4 @@
-import type { ErrorCode } from '../../core/errorCatalogue.ts';
+import { ERROR_CATALOGUE, type ErrorCode } from '../../core/errorCatalogue.ts';
 import {
   DrError,
   isPortError,
@@ -69,8 +69,9 @@ export function toDrError(error: unknown): DrError {
 /** Makes the hint of a usage error point to the help of the command that was typed. */
 export function withHelpHint(command: string, error: DrError): DrError {
   if (error.code !== 'E_USAGE') return error;
-  const { message, hint, context } = error;
-  return new DrError('E_USAGE', { message, hint: hint.replace(' COMMAND', command), context, cause: error });
+  const { message, context } = error;
+  const hint = error.hint === ERROR_CATALOGUE.E_USAGE.hint ? `See \`vlog-dr${command} --help\`.` : error.hint;
+  return new DrError('E_USAGE', { message, hint, context, cause: error });
 }
 
 /**

@@ -4,6 +4,7 @@ import { listOf } from '../../../core/text.ts';
 import type { ExtendRequest, RestateCluster } from '../../../engines/restate/cluster.ts';
 import { patchChains } from '../../../engines/restate/format/encode.ts';
 import { assertTakesChains } from '../../../engines/restate/registers/extend.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import {
   type CopiesResult,
   copiesOf,
@@ -36,23 +37,21 @@ export async function awaitCopies(input: RepairInput): Promise<readonly CopiesRe
   const { cluster } = deps;
   const leaving = (plan.drain ?? []).map(({ id }) => ({ id: toNodeId(id) }));
   const count = (state: CopiesState) => plan.partitions.map((id) => copiesOf(state, id, plan.replication));
-  const deadline = clock.now() + COPIES_MS;
   const trims = new Map<number, number>();
   const covered = new Map<number, bigint>();
   let failed = new Map<number, string>();
-  for (;;) {
+  let pauseMs = POLL_MS;
+  const observe = async () => {
     const state = withoutNodes(await observeCopies(input, { isPatient: false }), leaving);
     const thin = plan.snapshots ? thinLogs(state, covered) : [];
     const seemsDone = thin.length === 0 && count(state).every(({ isWhole }) => isWhole);
     // A replica that is listed as active may still be stalled.
     const copies = count(seemsDone ? { ...state, stalled: await findStalled(input, state) } : state);
-    if ((seemsDone && copies.every(({ isWhole }) => isWhole)) || clock.now() > deadline) {
-      if (leaving.length > 0) assertDrained(state, copies);
-      return copies.map((one) => ({
-        ...one,
-        problems: listOf(...one.problems, !one.isWhole && (failed.get(one.partition) ?? false)),
-      }));
-    }
+    return { state, thin, copies, isDone: seemsDone && copies.every(({ isWhole }) => isWhole) };
+  };
+  const schedule = { forMs: COPIES_MS, everyMs: () => pauseMs };
+  const { state, copies } = await pollUntil(clock, schedule, observe, async ({ state, thin, isDone }) => {
+    if (isDone) return true;
     const moves = newSegments(state, plan.replication);
     failed = await extend(cluster, moves);
     const refused = thin.filter(({ logId }) => (trims.get(logId) ?? 0) >= TRIMS);
@@ -65,8 +64,14 @@ export async function awaitCopies(input: RepairInput): Promise<readonly CopiesRe
         covered.set(logId, end - 1n);
       }
     }
-    await clock.sleep(thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : POLL_MS);
-  }
+    pauseMs = thin.length + moves.length > 0 ? CHANGE_AGAIN_MS : POLL_MS;
+    return false;
+  });
+  if (leaving.length > 0) assertDrained(state, copies);
+  return copies.map((one) => ({
+    ...one,
+    problems: listOf(...one.problems, !one.isWhole && failed.get(one.partition)),
+  }));
 }
 
 /** The next steps stop the nodes, so the run must not continue while they are still needed. */
