@@ -228,7 +228,7 @@ async function createContext(
   const isJson = values.json === true;
   const interactive = io.stdin.isTTY === true && values.input !== false && !isCi(io.env);
   return {
-    flags: { json: isJson, yes: values.yes === true, verbose: values.verbose === true },
+    flags: { json: isJson, yes: values.yes === true },
     ...sayingPasteable(
       {
         out: createOutput(io.stdout, openTerminal(io.stdout, io.env), {

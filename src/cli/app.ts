@@ -22,7 +22,6 @@ import { type Options, usageError } from './options.ts';
 interface GlobalFlags {
   readonly json: boolean;
   readonly yes: boolean;
-  readonly verbose: boolean;
 }
 
 /** Writes a command's result to stdout. Nothing else is written to stdout. */

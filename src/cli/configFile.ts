@@ -70,32 +70,19 @@ async function findFile(given: string | undefined, env: Environment, cwd: string
   });
 }
 
-async function readConfig(file: string): Promise<string> {
-  const text = await readUnlessOversized(file);
-  if (text !== undefined) return text;
-  throw refusal('E_CONFIG', {
-    message: `The configuration ${file} is longer than ${YAML_LIMIT.text}.`,
-    hint: 'Check the path after `--config`, or in VLOG_DR_CONFIG.',
-    context: { file },
-  });
-}
+const CHECK_PATH = 'Check the path after `--config`, or in VLOG_DR_CONFIG.';
 
-async function readUnlessOversized(file: string): Promise<string | undefined> {
-  try {
-    return await readAtMost(file, YAML_LIMIT.bytes);
-  } catch (cause) {
-    const code = (cause as NodeJS.ErrnoException).code;
-    const isMissing = code === 'ENOENT' || code === 'ENOTDIR';
-    throw refusal('E_CONFIG', {
-      message: `The configuration ${file} ${isMissing ? 'does not exist' : code === 'EISDIR' ? 'is a directory' : `exists but cannot be read (${code})`}.`,
-      hint:
-        isMissing || code === 'EISDIR'
-          ? 'Check the path after `--config`, or in VLOG_DR_CONFIG.'
-          : `Give this user permission to read it. \`ls -l ${file}\` shows its current permissions.`,
-      context: { file },
-      cause,
-    });
-  }
+async function readConfig(file: string): Promise<string> {
+  const refuse = (problem: string, cause?: unknown, hint = CHECK_PATH) =>
+    refusal('E_CONFIG', { message: `The configuration ${file} ${problem}.`, hint, context: { file }, cause });
+  const text = await readAtMost(file, YAML_LIMIT.bytes).catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'ENOENT' || cause.code === 'ENOTDIR') throw refuse('does not exist', cause);
+    if (cause.code === 'EISDIR') throw refuse('is a directory', cause);
+    const hint = `Give this user permission to read it. \`ls -l ${file}\` shows its current permissions.`;
+    throw refuse(`exists but cannot be read (${cause.code})`, cause, hint);
+  });
+  if (text === undefined) throw refuse(`is longer than ${YAML_LIMIT.text}`);
+  return text;
 }
 
 function createContext(file: string, env: Environment, cwd: string): Context {

@@ -101,18 +101,15 @@ type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;
  */
 export function sayingPasteable({ out, reporter, prompter }: Voices, typed: Typed): Voices {
   const format = (text: string) => pasteable(text, typed);
+  const formatAll = (texts: string | readonly string[]) => [texts].flat().map(format);
   return {
     out: {
       ...out,
       result: (value, text, next) =>
-        out.result(value, () => [text()].flat().map(format), next && format(adviceText(next))),
+        out.result(value, () => formatAll(text()), next && format(adviceText(next))),
       line: (value, text) => out.line(value, format(text)),
       update: (value, { line, screen }, next) =>
-        out.update(
-          value,
-          { line: format(line), screen: [screen].flat().map(format) },
-          format(adviceText(next)),
-        ),
+        out.update(value, { line: format(line), screen: formatAll(screen) }, format(adviceText(next))),
     },
     reporter: {
       ...reporter,

@@ -19,11 +19,7 @@ import { orDiskError } from '../system/files.ts';
 export async function readGiven(file: string): Promise<string> {
   const text = await orUsageError(file, () => readAtMost(file, constants.MAX_STRING_LENGTH));
   if (text !== undefined) return text;
-  throw new DrError('E_USAGE', {
-    message: `${file} is larger than ${Math.round(constants.MAX_STRING_LENGTH / 2 ** 20)} MiB. Nothing was done.`,
-    hint: 'Check the path.',
-    context: { path: file },
-  });
+  throw wrongPath(file, `${file} is larger than ${Math.round(constants.MAX_STRING_LENGTH / 2 ** 20)} MiB.`);
 }
 
 /** Returns `undefined` if the file has more bytes than the limit. A pipe or a device is read only up to the limit. */
@@ -83,17 +79,13 @@ export async function* readInventory(dataDir: string): AsyncGenerator<InventoryI
   }
 }
 
-async function orUsageError<T>(path: string, read: () => Promise<T>): Promise<T> {
-  try {
-    return await read();
-  } catch (cause) {
-    throw new DrError('E_USAGE', {
-      message: `Cannot read ${path}. Nothing was done.`,
-      hint: 'Check the path.',
-      context: { path },
-      cause,
-    });
-  }
+function orUsageError<T>(path: string, read: () => Promise<T>): Promise<T> {
+  return read().catch((cause: unknown) => Promise.reject(wrongPath(path, `Cannot read ${path}.`, cause)));
+}
+
+function wrongPath(path: string, problem: string, cause?: unknown): DrError {
+  const message = `${problem} Nothing was done.`;
+  return new DrError('E_USAGE', { message, hint: 'Check the path.', context: { path }, cause });
 }
 
 /** Saves registers to `<stateDir>/runs/<run>/registers-<digest>.json`, in the format of a backup. */

@@ -18,6 +18,7 @@ const strings = z.array(z.string());
 const versions = z.record(z.string(), z.number());
 const ranges = z.array(z.object({ from: positionSchema, to: positionSchema }));
 const spread = z.object({ least: z.number(), median: z.number(), most: z.number() }).nullable();
+const tally = { runs: z.number(), held: z.number(), rtoMs: spread };
 
 const { versions: _, ...backupFields } = registersBackupSchema.shape;
 const otherSides = z.array(z.strictObject({ logletId: logletIdSchema, servers: z.array(serverIdSchema) }));
@@ -41,9 +42,7 @@ const HIDDEN_COMMANDS: Schemas = {
     scenarios: z.array(
       z.object({
         scenario: z.string(),
-        runs: z.number(),
-        held: z.number(),
-        rtoMs: spread,
+        ...tally,
         lostEntries: spread,
         history: z.array(
           drillResultSchema
@@ -88,13 +87,7 @@ const FIELDS: Readonly<Record<string, Readonly<Record<string, Schemas>>>> = {
   'drill-run': {
     '': {
       runs: z.array(drillResultSchema),
-      summary: z.object({
-        runs: z.number(),
-        held: z.number(),
-        rtoMs: spread,
-        outageMs: spread,
-        lostEntries: spread,
-      }),
+      summary: z.object({ ...tally, outageMs: spread, lostEntries: spread }),
       records: strings,
     },
   },

@@ -38,10 +38,16 @@ export async function ask(context: Context, question: Question): Promise<AnswerV
 /** Like `ask`, but does not record the answer. Used for questions such as whether to check again. */
 export async function answerTo(context: Context, question: Question): Promise<Pick<Answer, 'value' | 'by'>> {
   const { runner, options } = context;
-  const prepared = options.answers?.answers[answerKey(question)];
+  const key = answerKey(question);
+  const prepared = options.answers?.answers[key];
   if (prepared !== undefined) return { value: accepted(question, prepared), by: 'answers' };
   if (runner.prompter.interactive) return { value: await askPerson(context, question), by: 'person' };
-  if (!options.dryRun || question.initial === undefined) throw nobodyAnswers(question);
+  if (!options.dryRun || question.initial === undefined)
+    throw new DrError('E_NO_INPUT', {
+      message: `"${question.message}" cannot be asked, because there is no terminal, or \`--no-input\` or CI is set. Nothing was changed by this step.`,
+      hint: `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}${question.question === 'apply' ? ', or give --yes' : ''}.`,
+      context: { flag: '--answers', key },
+    });
   runner.say(wouldBeAskedText(question.message, question.choices, question.initial));
   return { value: question.initial, by: 'flag' };
 }
@@ -70,16 +76,6 @@ function accepted(question: Question, value: AnswerValue): AnswerValue {
     message: `The answers give ${JSON.stringify(value)} for \`${key}\`, which takes ${takes(question)}. Nothing was changed by this step.`,
     hint: 'Correct the answers, or run the playbook in a terminal.',
     context: { key },
-  });
-}
-
-function nobodyAnswers(question: Question): DrError {
-  const { message } = question;
-  const key = answerKey(question);
-  return new DrError('E_NO_INPUT', {
-    message: `"${message}" cannot be asked, because there is no terminal, or \`--no-input\` or CI is set. Nothing was changed by this step.`,
-    hint: `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}${question.question === 'apply' ? ', or give --yes' : ''}.`,
-    context: { flag: '--answers', key },
   });
 }
 

@@ -60,11 +60,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
   // Each use gets new connections, because an old connection might not show what a recovery has changed.
   const connected = async <T>(use: (connection: AnyConnection) => Promise<T>): Promise<T> => {
     const inner = await app.within(invocationOf(['assess']).values, {});
-    try {
-      return await use(await inner.app.connectAny());
-    } finally {
-      await inner.cleanUp();
-    }
+    return await inner.app.connectAny().then(use).finally(inner.cleanUp);
   };
   // The last assessment is cached until an action runs or a minute passes, because assessing a thousand logs takes
   // seconds.
@@ -104,12 +100,8 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       isLed: true,
       ...difference,
     });
-    try {
-      const exit = await runInvocation(inner.app, invocation);
-      return { exit, ...ran };
-    } finally {
-      await inner.cleanUp();
-    }
+    const exit = await runInvocation(inner.app, invocation).finally(inner.cleanUp);
+    return { exit, ...ran };
   };
   return {
     // The operator may have changed the cluster while a step's question was open.

@@ -4,6 +4,7 @@ import type { Options } from '../cli/options.ts';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../cli/program.ts';
 import type { AnyConfig } from '../config/config.ts';
 import { DrError, ignoreDrError } from '../core/errors.ts';
+import { listOf } from '../core/text.ts';
 import type { App } from '../verbs/app.ts';
 import type { Playbook } from './format.ts';
 import { badFile, type Commands, type Parsed, parsePlaybook } from './parse.ts';
@@ -29,7 +30,9 @@ export async function loadPlaybooks(
     if (playbook === undefined) throw badFile('E_BAD_PLAYBOOK', file, problems);
     known.set(playbook.id, { playbook, file, isShipped: true });
   }
-  for (const directory of await ownDirectories(app, options)) {
+  // The directories of `--playbooks` come last, and therefore take precedence.
+  const configured = (await configIfAny(app))?.playbooksDir;
+  for (const directory of listOf(configured, ...options.texts('playbooks').map(app.absolute))) {
     for (const file of await yamlFiles(app, directory)) {
       // The file may be invalid, unreadable or too large.
       const playbook = (await ignoreDrError(() => readPlaybook(app, file)))?.playbook;
@@ -61,15 +64,6 @@ export async function readPlaybook(app: App, file: string): Promise<Parsed> {
 
 export function configIfAny(app: App): Promise<AnyConfig | undefined> {
   return ignoreDrError(() => app.anyConfig(), 'E_CONFIG');
-}
-
-/**
- * The configuration's directory, if there is one, followed by those of `--playbooks`, which therefore take precedence.
- */
-async function ownDirectories(app: App, options: Options<Declaring<'playbooks'>>): Promise<string[]> {
-  const given = options.texts('playbooks').map(app.absolute);
-  const config = await configIfAny(app);
-  return config?.playbooksDir === undefined ? given : [config.playbooksDir, ...given];
 }
 
 /** Commands that only an operator may start, that never end, or that do not concern this cluster. */

@@ -74,10 +74,7 @@ function isAddress(location: string): boolean {
   return /^((etcd\+)?http|zk|zookeeper)s?:\/\//.test(location);
 }
 
-async function readCaches(
-  app: Files & Stores,
-  locations: readonly string[],
-): Promise<{ caches: ChainEvidence[]; rejected: RejectedEvidence[] }> {
+async function readCaches(app: Files, locations: readonly string[]) {
   const caches: ChainEvidence[] = [];
   const rejected: RejectedEvidence[] = [];
   for (const location of locations) {

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
 import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
 import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
-import { type DrError, refusal } from '../core/errors.ts';
+import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
 import { type UpgradedPlan, upgradePlan } from './earlierPlans.ts';
 import type { Plan } from './plan.ts';
@@ -52,28 +52,32 @@ export function decodeSavedPlan<P extends Plan>(
   name: string,
   text: string,
 ): SavedPlan<P> {
-  if (text === '') throw badPlan(name, 'It is empty, or too large to read. Plan again.');
+  const context = { file: name };
+  const badPlan = (problem: string) =>
+    refusal('E_BAD_PLAN', { message: `${name} is not a plan that can be applied. ${problem}`, context });
+  const newerPlan = () =>
+    refusal('E_UNKNOWN_VERSION', {
+      message: `${name} was written by a newer version of vlog-dr.`,
+      hint: 'Use the version that made the plan, or plan again with this one.',
+      context,
+    });
+  if (text === '') throw badPlan('It is empty, or too large to read. Plan again.');
   const outer = decodeJson(trailerSchema, text);
-  if (!outer.ok) throw outer.isUnknownVersion ? newerPlan(name) : badPlan(name, outer.problem);
+  if (!outer.ok) throw outer.isUnknownVersion ? newerPlan() : badPlan(outer.problem);
   const { evidence, fileDigest, ...stored } = outer.value;
   const upgraded = upgradePlan(stored);
   const plan = schema.safeParse(upgraded?.plan ?? stored);
   const isIntact = matchesDigests(stored, evidence, fileDigest);
   if (!plan.success) {
-    if (isIntact || hasLaterVersion(stored)) throw newerPlan(name);
-    throw badPlan(name, firstProblem(plan.error));
+    if (isIntact || hasLaterVersion(stored)) throw newerPlan();
+    throw badPlan(firstProblem(plan.error));
   }
-  if (!isIntact)
-    throw badPlan(name, 'It does not match its own digest, so it was modified after it was saved.');
+  if (!isIntact) throw badPlan('It does not match its own digest, so it was modified after it was saved.');
   return { plan: plan.data, evidence, ...(upgraded && { earlier: { ...upgraded, text } }) };
 }
 
 /** The digests cover the plan as it was stored, before any conversion. */
-function matchesDigests(
-  stored: Record<string, unknown>,
-  evidence: EvidenceOptions,
-  fileDigest: string,
-): boolean {
+function matchesDigests(stored: Record<string, unknown>, evidence: object, fileDigest: string): boolean {
   const { planId, ...body } = stored;
   try {
     return digestOf(body) === planId && digestOf({ ...stored, evidence }) === fileDigest;
@@ -81,19 +85,4 @@ function matchesDigests(
     // A value without a canonical form, such as a fraction, cannot have been written by any release.
     return false;
   }
-}
-
-function newerPlan(name: string): DrError {
-  return refusal('E_UNKNOWN_VERSION', {
-    message: `${name} was written by a newer version of vlog-dr.`,
-    hint: 'Use the version that made the plan, or plan again with this one.',
-    context: { file: name },
-  });
-}
-
-function badPlan(name: string, problem: string): DrError {
-  return refusal('E_BAD_PLAN', {
-    message: `${name} is not a plan that can be applied. ${problem}`,
-    context: { file: name },
-  });
 }

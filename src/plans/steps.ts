@@ -1,5 +1,6 @@
 import type { Frozen } from '../core/codec/common.ts';
 import { DrError } from '../core/errors.ts';
+import { listOf } from '../core/text.ts';
 import { encodeLogStep } from './logSteps.ts';
 import { type Draft, hasWork, type Plan, type PlanAction, withPlanId } from './plan.ts';
 import type { Journal } from './runs/journal.ts';
@@ -68,14 +69,17 @@ export function stepResult<T>(schema: { parse(stored: unknown): T }): StepResult
   return new StepResult(schema as { parse(stored: unknown): Frozen<T> });
 }
 
+/** The named steps, including nested ones, in the order in which they begin. */
+export function flattenSteps(steps: Steps<never>): Step<never>[] {
+  return steps.flatMap((step) =>
+    step ? listOf('name' in step && step).concat(flattenSteps(step.inner ?? [])) : [],
+  );
+}
+
 export function listActions(steps: Steps<never>): PlanAction[] {
-  return steps.flatMap((step) => {
-    if (!step) return [];
-    const inner = listActions(step.inner ?? []);
-    if (!('name' in step)) return inner;
-    const { name, describe, isNeeded } = step;
-    return [{ step: name, says: describe, ...(isNeeded && { when: 'if needed' as const }) }, ...inner];
-  });
+  return flattenSteps(steps).map(({ name: step, describe: says, isNeeded }) =>
+    isNeeded ? { step, says, when: 'if needed' } : { step, says },
+  );
 }
 
 export type StepLister<P> = (plan: Draft<P>) => { readonly steps: Steps<never> };

@@ -108,7 +108,7 @@ async function dismissed(
   request: Parameters<typeof planDismiss>[1],
 ): Promise<void> {
   const plan = await planDismiss(cluster, request);
-  if (plan.decision === 'apply') await applyDismiss(cluster, plan, journal);
+  if (plan.decision === 'apply') await applyDismiss({ cluster, plan, journal });
 }
 
 async function backUp({ snapshots, metaStore, reporter, logServers }: Cluster): Promise<void> {

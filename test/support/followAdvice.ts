@@ -72,7 +72,7 @@ export async function runCommand(ops: Cluster, { verb, args }: NextCommand, log 
   if (verb === 'log dismiss') {
     const request = { logId: log, logletId: logletId(args.at(-1) ?? '') };
     const { plan, journal } = applying(await planDismiss(ops, request));
-    return applyDismiss(ops, plan, journal);
+    return applyDismiss({ cluster: ops, plan, journal });
   }
   if (verb !== 'rebuild-metastore') throw new Error(`unexpected advice: ${verb}`);
   const consent = { acceptLoss: consenting, acceptUnproven: consenting, oldMetaStoreDestroyed: true };

@@ -127,16 +127,16 @@ export function spinnerReporter(terminal: Terminal, ora: (text: string) => Ora):
     stage: (title) => {
       const spinner = ora(title).start();
       current = spinner;
-      const end = (finish: () => void) => {
-        finish();
+      const end = (how: 'succeed' | 'fail') => (detail?: string) => {
+        spinner[how](withDetail(title, detail));
         if (current === spinner) current = undefined;
       };
       return {
         update: (detail) => {
           spinner.text = withDetail(title, detail);
         },
-        done: (detail) => end(() => spinner.succeed(withDetail(title, detail))),
-        failed: (detail) => end(() => spinner.fail(withDetail(title, detail))),
+        done: end('succeed'),
+        failed: end('fail'),
       };
     },
     note: (message) => between(() => lines.note(message)),

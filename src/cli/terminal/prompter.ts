@@ -1,6 +1,7 @@
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { type DrError, refusal } from '../../core/errors.ts';
+import { listOf } from '../../core/text.ts';
 import type { Choice, GuidedQuestion, GuidedReply, Prompter } from '../../system/ports.ts';
 import { fitted, type Terminal } from './terminal.ts';
 
@@ -21,12 +22,13 @@ export function createPrompter(options: {
   readonly asker: () => Promise<Asker>;
   readonly screen?: Prompter['screen'];
 }): Prompter {
-  const ask = async <T>(
-    flag: string,
-    message: string,
-    question: (asker: Asker) => Promise<T>,
-  ): Promise<T> => {
-    if (!options.interactive) throw noInput(flag, message);
+  const ask = async <T>(flag: string, message: string, question: (asker: Asker) => Promise<T>) => {
+    if (!options.interactive)
+      throw refusal('E_NO_INPUT', {
+        message: `Cannot ask "${message}": there is no terminal, or \`--no-input\` or CI is set.`,
+        hint: `Pass ${flag}.`,
+        context: { flag },
+      });
     try {
       return await question(await options.asker());
     } catch (error) {
@@ -51,14 +53,6 @@ export const unattendedPrompter: Prompter = createPrompter({
   asker: () => Promise.reject(new Error('cannot prompt in unattended mode')),
 });
 
-function noInput(flag: string, message: string): DrError {
-  return refusal('E_NO_INPUT', {
-    message: `Cannot ask "${message}": there is no terminal, or \`--no-input\` or CI is set.`,
-    hint: `Pass ${flag}.`,
-    context: { flag },
-  });
-}
-
 /** Prints choices as numbered lines, for terminals that cannot redraw, such as `TERM=dumb` or a serial console. */
 export function plainAsker({ input, terminal }: { input: Readable; terminal: Terminal }): Asker {
   const read = (message: string): Promise<string> => {
@@ -74,11 +68,7 @@ export function plainAsker({ input, terminal }: { input: Readable; terminal: Ter
   };
   const guided = async (question: GuidedQuestion): Promise<GuidedReply> => {
     terminal.write(listText(question));
-    const ways = [
-      '? explains',
-      ...(question.canGoBack ? ['< goes back'] : []),
-      'q stops: you can resume later',
-    ];
+    const ways = listOf('? explains', question.canGoBack && '< goes back', 'q stops: you can resume later');
     for (;;) {
       const typed = await read(`${question.message}\n  (${ways.join(', ')})\n>`);
       if (typed === '?') terminal.write(explained(question, terminal));

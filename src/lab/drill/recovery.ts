@@ -19,7 +19,7 @@ import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 export async function findOperator(stage: DrillStage, id: string): Promise<Operator> {
   const values = { config: paths.config(stage.request.dir), input: false };
   const difference: Partial<App> = {
-    flags: { json: false, yes: true, verbose: false },
+    flags: { json: false, yes: true },
     reporter: silentReporter,
     prompter: unattendedPrompter,
   };

@@ -9,7 +9,7 @@ import { observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { names } from '../../plans/text.ts';
 import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
-import type { LogPlan, RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
+import type { RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**
  * Simulates losing the MetaStore now, with no backup. It rebuilds the chains from the LogServers alone into a temporary
@@ -43,15 +43,19 @@ async function compareWithLive(cluster: Cluster, into: MetaStore): Promise<Shado
   const compareAt = clock.now();
   const after = await readAllRegisters(cluster.metaStore);
   const logIds = new Set([...before.keys(), ...after.keys(), ...plan.logs.map((log) => log.logId)]);
-  const logs = [...logIds].sort().map((logId) =>
-    compareLog({
-      logId,
-      before: before.get(logId),
-      after: after.get(logId),
-      plan: plan.logs.find((log) => log.logId === logId),
-      rebuilt: rebuilt.get(logId),
-    }),
-  );
+  const logs = [...logIds].sort().map((logId): ShadowLog => {
+    const register = after.get(logId) ?? before.get(logId);
+    const planned = plan.logs.find((log) => log.logId === logId);
+    const { same, differences } = findDifferences(register, rebuilt.get(logId));
+    const rebuild = planned?.verdict ?? 'not found';
+    let verdict: ShadowLog['verdict'] = differences.length === 0 ? 'same' : 'differs';
+    if (verdict === 'differs' && before.get(logId)?.version !== after.get(logId)?.version) verdict = 'moved';
+    else if (rebuild !== 'proven') verdict = 'not proven';
+    const version = register?.version ?? null;
+    const segments = register?.segments.length ?? 0;
+    const problems = planned?.problems.map(({ message }) => message) ?? [];
+    return { logId, verdict, rebuild, version, segments, same, differences, problems };
+  });
   const endedAt = clock.now();
   const verdict = WORST_FIRST.find((worst) => logs.some((log) => log.verdict === worst)) ?? 'same';
   return {
@@ -87,36 +91,6 @@ async function restore(plan: RebuildPlan, into: MetaStore): Promise<Map<LogId, C
 
 async function readAllRegisters(metaStore: MetaStore): Promise<Map<LogId, Chain>> {
   return new Map((await readRegisters(metaStore)).map((chain) => [chain.logId, chain]));
-}
-
-interface Compared {
-  readonly logId: LogId;
-  /** The live register before and after the observation, or `undefined` if there is none. */
-  readonly before: Chain | undefined;
-  readonly after: Chain | undefined;
-  readonly plan: LogPlan | undefined;
-  /** The chain as it was read back from the temporary MetaStore. */
-  readonly rebuilt: Chain | undefined;
-}
-
-/** Compares the rebuilt chain of one log with its live register. */
-function compareLog({ logId, before, after, plan, rebuilt }: Compared): ShadowLog {
-  const register = after ?? before;
-  const { same, differences } = findDifferences(register, rebuilt);
-  const rebuild = plan?.verdict ?? 'not found';
-  let verdict: ShadowLog['verdict'] = differences.length === 0 ? 'same' : 'differs';
-  if (verdict === 'differs' && before?.version !== after?.version) verdict = 'moved';
-  else if (rebuild !== 'proven') verdict = 'not proven';
-  return {
-    logId,
-    verdict,
-    rebuild,
-    version: register?.version ?? null,
-    segments: register?.segments.length ?? 0,
-    same,
-    differences,
-    problems: plan?.problems.map((problem) => problem.message) ?? [],
-  };
 }
 
 function findDifferences(register: Chain | undefined, rebuilt: Chain | undefined) {

@@ -41,12 +41,10 @@ export async function corruptEntries(
   });
 }
 
-type Stored = Pick<Entry, 'position' | 'payload'>;
-
-async function oldestEntries(dataDir: string, logId: LogId, count: number): Promise<Stored[]> {
+async function oldestEntries(dataDir: string, logId: LogId, count: number): Promise<Entry[]> {
   const store = await openStoreReadOnly(dataDir, owner);
   try {
-    const found: Stored[] = [];
+    const found: Entry[] = [];
     for (const { from, to, logletId } of await copiesIn(store, logId)) {
       const answer = await store.read({ logletId, from, to, uncommitted: true });
       if (answer.ok) found.push(...answer.value.entries.filter(({ payload }) => payload.length > 0));
@@ -70,7 +68,7 @@ async function copiesIn(store: StoreReader, logId: LogId) {
 }
 
 /** Damages every occurrence of each payload in the file, because unused pages may still hold older copies of it. */
-async function flipBits(dataFile: string, entries: readonly Stored[]): Promise<Position[]> {
+async function flipBits(dataFile: string, entries: readonly Entry[]): Promise<Position[]> {
   const bytes = await readFile(dataFile);
   const file = await open(dataFile, 'r+');
   try {

@@ -7,7 +7,7 @@ import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
 import { listOf } from '../../core/text.ts';
 import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin.ts';
 import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
-import type { NewMetaStore, PlannedMember, PlannedRemains } from './schema.ts';
+import type { NewMetaStore, Placement, PlannedMember, PlannedRemains } from './schema.ts';
 
 /** The existing members, the survivor from which the new cluster is created, and the target number of members. */
 interface Standing {
@@ -17,9 +17,6 @@ interface Standing {
   readonly chosen: SurvivorSource | undefined;
   readonly growTo: number;
 }
-
-export type Placement = Pick<NewMetaStore, 'serving' | 'additions'> &
-  Partial<Pick<NewMetaStore, 'first' | 'servingClusterId'>>;
 
 /**
  * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other members.

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
+import { memberConfigSchema } from '../../config/members.ts';
 import type { Frozen } from '../../core/codec/common.ts';
 
 export const plannedMemberSchema = z.strictObject({
@@ -38,26 +38,29 @@ export const survivorShape = {
   problems: z.array(z.string()),
 };
 
-export const isolatedSchema = z.object({
-  value: z.unknown().optional(),
-  clusterId: z.string(),
-  savedAs: z.string(),
-});
+/** The members that a new MetaStore starts on and grows to. */
+export const placementShape = {
+  /** Absent if members are already serving. */
+  first: memberConfigSchema.exactOptional(),
+  /** The members of the serving cluster, if there is one. */
+  serving: z.array(memberConfigSchema),
+  /** The id that the engine gives the serving cluster, if there is one. */
+  servingClusterId: z.string().exactOptional(),
+  /** The members to add, one at a time. */
+  additions: z.array(memberConfigSchema),
+};
+export type Placement = Frozen<z.infer<z.ZodObject<typeof placementShape>>>;
 
 export type PlannedRemains = Frozen<z.infer<z.ZodObject<typeof survivorShape>>>;
 
 /** How a new MetaStore is created from the remains of the old one. Native and Restate plans share this part. */
-export interface NewMetaStore {
+export interface NewMetaStore extends Placement {
   /** The default is etcd. */
   readonly engine?: 'etcd' | 'zookeeper' | 'file';
   readonly start: 'survivor' | 'empty' | 'running';
   readonly token: string;
   readonly members: readonly PlannedMember[];
   readonly survivors: readonly PlannedRemains[];
-  readonly first?: MemberConfig;
-  readonly serving: readonly MemberConfig[];
-  readonly servingClusterId?: string;
-  readonly additions: readonly MemberConfig[];
 }
 
 export type PlannedMember = Frozen<z.infer<typeof plannedMemberSchema>>;

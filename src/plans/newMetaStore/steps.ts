@@ -1,4 +1,4 @@
-import type { z } from 'zod';
+import { z } from 'zod';
 import type { MemberConfig } from '../../config/members.ts';
 import { DrError } from '../../core/errors.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
@@ -12,7 +12,7 @@ import type { Closable } from '../../engines/metastore/etcd/options.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Journal } from '../runs/journal.ts';
 import { StepResult, type Steps, stepResult } from '../steps.ts';
-import { isolatedSchema, type NewMetaStore } from './schema.ts';
+import type { NewMetaStore } from './schema.ts';
 
 export interface EtcdContext<Registers extends Closable> {
   readonly admin: MetaStoreAdmin<Registers, unknown>;
@@ -52,9 +52,8 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
   { engine, start, first, additions }: NewMetaStore,
   filling: Filling<Context, Registers, T>,
 ): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
-  const isolated = new StepResult(
-    isolatedSchema.extend({ value: filling.schema }) as z.ZodType<{ value: T; clusterId: string }>,
-  );
+  const isolatedSchema = z.object({ value: filling.schema, clusterId: z.string(), savedAs: z.string() });
+  const isolated = new StepResult(isolatedSchema as z.ZodType<{ value: T; clusterId: string }>);
   const { product, describeAddition, addedState } = metaStoreTraits(engine);
   const opened = stepResult(startedMemberSchema);
   const added = additions.map((member) => ({ member, started: stepResult(startedMemberSchema) }));

@@ -1,4 +1,4 @@
-import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
+import { open, readdir, readFile } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../../config/config.ts';
@@ -9,12 +9,11 @@ import type { Clock, Random } from '../../system/ports.ts';
 import {
   createJournal,
   type JournalRecord,
-  type JournalSink,
   type RunHead,
   type RunOutcome,
   type RunSummary,
 } from './journal.ts';
-import { acquireLock, currentHolder, type RunLock } from './lock.ts';
+import { acquireLock, currentHolder } from './lock.ts';
 import { decodeJournal, encodeLine, type OpenRun, type RunStore, summarize } from './store.ts';
 
 interface RunsOptions {
@@ -44,37 +43,29 @@ export class RunsDirectory implements RunStore {
 
   async open(...[run, planJson]: Parameters<RunStore['open']>): Promise<OpenRun> {
     const runId = this.#place.random.ulid();
-    const lock = await acquireLock(this.#lock, runId);
-    try {
+    return await this.#openRun(runId, async () => {
       const directory = join(this.#runs, runId);
       await orDiskError(directory, () => makeDirectory(directory));
       await createFile(join(directory, 'plan.json'), planJson);
       const by = operatorName();
       const head: RunHead = { type: 'run', schemaVersion: 1, runId, ...run, by, at: this.#place.clock.now() };
-      const file = await JournalFile.open(this.#journalPath(runId));
+      const file = await openJournalFile(this.#journalPath(runId));
       await file.append(head);
       await syncDirectory(directory);
-      return this.#openRun(runId, file, lock, []);
-    } catch (error) {
-      await lock.release();
-      throw error;
-    }
+      return { file, earlier: [] };
+    });
   }
 
-  async resume(runId: string): Promise<OpenRun & { readonly planJson: string; readonly head: RunHead }> {
-    const lock = await acquireLock(this.#lock, runId);
-    try {
-      const { head, records, soundBytes, planJson } = await this.#read(runId);
-      const file = await JournalFile.open(this.#journalPath(runId));
+  async resume(runId: string): Promise<OpenRun> {
+    return await this.#openRun(runId, async () => {
+      const { records, soundBytes } = await this.#read(runId);
+      const file = await openJournalFile(this.#journalPath(runId));
       // Remove a truncated last line. The next write would otherwise leave it as a damaged line in the middle of the
       // file.
       await file.truncate(soundBytes);
       await file.append({ type: 'resumed', at: this.#place.clock.now() });
-      return { ...this.#openRun(runId, file, lock, records), planJson, head };
-    } catch (error) {
-      await lock.release();
-      throw error;
-    }
+      return { file, earlier: records };
+    });
   }
 
   async list(): Promise<RunSummary[]> {
@@ -113,7 +104,11 @@ export class RunsDirectory implements RunStore {
       const planJson = await readText(join(this.#runs, runId, 'plan.json'));
       const journal = decodeJournal(text, runId);
       if (await this.#isOwn(journal.head)) return { ...journal, planJson };
-      throw wrongCluster(journal.head, this.#place.config);
+      throw new DrError('E_WRONG_CLUSTER', {
+        message: `Run ${journal.head.runId} belongs to cluster ${journal.head.cluster.name} (${journal.head.cluster.id}), but ${this.#place.config.file} describes ${this.#place.config.cluster.name} (${clusterIdIn(this.#place.config) ?? 'fingerprint unknown'}). Nothing was done.`,
+        hint: 'Pass the `--config` with which the run was started.',
+        context: { runId: journal.head.runId },
+      });
     } catch (cause) {
       if (errorCode(cause) !== 'ENOENT') throw cause;
       throw new DrError('E_USAGE', {
@@ -134,7 +129,13 @@ export class RunsDirectory implements RunStore {
     return successor !== undefined && isOfCluster(config, { ...cluster, id: successor.trim() });
   }
 
-  #openRun(runId: string, file: JournalFile, lock: RunLock, earlier: readonly JournalRecord[]): OpenRun {
+  /** Takes the lock, and keeps it only if the journal can be opened. */
+  async #openRun(runId: string, prepare: () => Promise<{ file: JournalFile; earlier: JournalRecord[] }>) {
+    const lock = await acquireLock(this.#lock, runId);
+    const { file, earlier } = await prepare().catch(async (error: unknown) => {
+      await lock.release();
+      throw error;
+    });
     const journal = createJournal({ runId, sink: file, clock: this.#place.clock, earlier });
     const finish = async (outcome: RunOutcome) => {
       try {
@@ -191,14 +192,6 @@ async function readText(file: string): Promise<string> {
   });
 }
 
-function wrongCluster({ runId, cluster }: RunHead, config: AnyConfig): DrError {
-  return new DrError('E_WRONG_CLUSTER', {
-    message: `Run ${runId} belongs to cluster ${cluster.name} (${cluster.id}), but ${config.file} describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}). Nothing was done.`,
-    hint: 'Pass the `--config` with which the run was started.',
-    context: { runId },
-  });
-}
-
 /** The operator who is responsible for the run. A user who has no name on this system is identified by uid. */
 function operatorName(): string {
   try {
@@ -208,46 +201,28 @@ function operatorName(): string {
   }
 }
 
+type JournalFile = Awaited<ReturnType<typeof openJournalFile>>;
+
 /**
  * Appends whole lines, and acknowledges records only once their line is durable. Records that arrive during a flush
  * share the next line, so a thousand logs that are restored concurrently do not each wait for a thousand flushes.
  */
-class JournalFile implements JournalSink {
-  readonly #path: string;
-  readonly #file: FileHandle;
-  #waiting: JournalRecord[] = [];
-  #last: Promise<void> = Promise.resolve();
-
-  private constructor(path: string, file: FileHandle) {
-    this.#path = path;
-    this.#file = file;
-  }
-
-  static async open(path: string): Promise<JournalFile> {
-    return new JournalFile(path, await orDiskError(path, () => open(path, 'a', 0o600)));
-  }
-
-  append(record: JournalRecord): Promise<void> {
-    this.#waiting.push(record);
-    // A failed write may leave a partial line, so no later write is attempted.
-    if (this.#waiting.length === 1) this.#last = this.#last.then(() => this.#writeLine());
-    return this.#last.catch((cause: unknown) => Promise.reject(diskError(this.#path, cause)));
-  }
-
-  async #writeLine(): Promise<void> {
-    const line = encodeLine(this.#waiting);
-    this.#waiting = [];
-    await this.#file.appendFile(line);
-    await this.#file.datasync();
-  }
-
-  async truncate(bytes: number): Promise<void> {
-    await this.#file.truncate(bytes);
-    await this.#file.datasync();
-  }
-
-  async close(): Promise<void> {
-    await this.#last.catch(() => undefined);
-    await this.#file.close();
-  }
+async function openJournalFile(path: string) {
+  const file = await orDiskError(path, () => open(path, 'a', 0o600));
+  const waiting: JournalRecord[] = [];
+  let last = Promise.resolve();
+  const writeLine = async (): Promise<void> => {
+    await file.appendFile(encodeLine(waiting.splice(0)));
+    await file.datasync();
+  };
+  return {
+    append: (record: JournalRecord): Promise<void> => {
+      waiting.push(record);
+      // A failed write may leave a partial line, so no later write is attempted.
+      if (waiting.length === 1) last = last.then(writeLine);
+      return last.catch((cause: unknown) => Promise.reject(diskError(path, cause)));
+    },
+    truncate: (bytes: number) => file.truncate(bytes).then(() => file.datasync()),
+    close: () => last.catch(() => undefined).then(() => file.close()),
+  };
 }

@@ -1,6 +1,6 @@
 import { toDrError } from '../../cli/terminal/failure.ts';
 import { DrError } from '../../core/errors.ts';
-import type { Steps } from '../steps.ts';
+import { flattenSteps, type Steps } from '../steps.ts';
 import type { Journal, StepReport } from './journal.ts';
 
 /**
@@ -39,15 +39,8 @@ export function explainFailure(
 
 /** The journal's steps that have changed something, or may have. A step that the list does not know counts as one. */
 export function listChanges(steps: Steps<never>, journaled: readonly StepReport[]): StepReport[] {
-  const readOnly = new Set(listReadOnly(steps));
+  const readOnly = new Set(flattenSteps(steps).flatMap(({ name, isReadOnly }) => (isReadOnly ? name : [])));
   return journaled.filter(({ step }) => !readOnly.has(step));
-}
-
-function listReadOnly(steps: Steps<never>): string[] {
-  return steps.flatMap((step) => {
-    if (!step) return [];
-    return [...('name' in step && step.isReadOnly ? [step.name] : []), ...listReadOnly(step.inner ?? [])];
-  });
 }
 
 /** Returns the error with what the journal says about these changes, of which there must be at least one. */

@@ -21,17 +21,18 @@ interface Holder {
   readonly process: ProcessIdentity;
 }
 
-export interface RunLock {
-  release(): Promise<void>;
-}
-
-export async function acquireLock(directory: string, runId: string): Promise<RunLock> {
+export async function acquireLock(directory: string, runId: string): Promise<{ release(): Promise<void> }> {
   await makeDirectory(directory);
   const holder: Holder = { runId, process: await identifySelf() };
   for (;;) {
     const top = await highest(directory);
     const held = await livingHolder(directory, top);
-    if (held !== undefined) throw lockedBy(held);
+    if (held !== undefined)
+      throw new DrError('E_LOCKED', {
+        message: `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is applying changes to this cluster. Nothing was done.`,
+        hint: `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.`,
+        context: { runId: held.runId, pid: held.process.pid, host: held.process.host },
+      });
     const mine = top + 1;
     if (!(await createFile(pathOf(directory, mine), JSON.stringify(holder)))) continue;
     if ((await highest(directory)) === mine) {
@@ -84,12 +85,4 @@ async function numbersIn(directory: string): Promise<number[]> {
 
 function pathOf(directory: string, number: number): string {
   return join(directory, String(number).padStart(12, '0'));
-}
-
-function lockedBy(held: Holder): DrError {
-  return new DrError('E_LOCKED', {
-    message: `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is applying changes to this cluster. Nothing was done.`,
-    hint: `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.`,
-    context: { runId: held.runId, pid: held.process.pid, host: held.process.host },
-  });
 }

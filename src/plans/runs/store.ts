@@ -29,7 +29,7 @@ export interface RunStore {
     run: Pick<RunHead, 'command' | 'cluster' | 'consent'>,
     planJson: string | AsyncIterable<string>,
   ): Promise<OpenRun>;
-  resume(runId: string): Promise<OpenRun & { readonly planJson: string; readonly head: RunHead }>;
+  resume(runId: string): Promise<OpenRun>;
   list(): Promise<RunSummary[]>;
   /** Throws `E_BAD_JOURNAL` if any line other than the last is damaged. */
   show(runId: string): Promise<{

@@ -183,12 +183,7 @@ export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): PlanKind<S
     steps: ({ logs }) => ({
       steps: logs.filter(hasWork).flatMap((log) => forLog(log.logId, verb.steps(log).steps)),
     }),
-    text: (plan, out) =>
-      severalLogsText(
-        plan,
-        (part) => (out.isVerbose ? verb.text(part, out) : verb.summary(part)),
-        out.isVerbose,
-      ),
+    text: (plan, out) => severalLogsText(plan, verb, out),
     exitCode: ({ logs, unplanned }) =>
       unplanned.length > 0 || logs.some((part) => part.decision === 'refuse') ? EXIT.attention : EXIT.done,
     refuseUnlessApplicable: (plan) =>

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { Output } from '../../cli/app.ts';
 import { type Frozen, logIdSchema } from '../../core/codec/common.ts';
 import { consentFlags } from '../../core/commandLine.ts';
 import type { LogId } from '../../core/ids.ts';
@@ -69,23 +70,19 @@ export function planSeveral<P extends LogPlan>(input: SeveralLogsInput<P>): Seve
 /** Renders a plan for several logs for the operator to review. */
 export function severalLogsText<P extends LogPlan>(
   plan: SeveralLogsPlan<P>,
-  describe: (plan: P) => string,
-  isVerbose: boolean,
+  verb: { text(plan: P, out: Output): string; summary(plan: P): string },
+  out: Output,
 ): string {
   const { command, logs, unplanned } = plan;
   if (logs.length + unplanned.length === 0)
     return `\`vlog-dr assess\` does not recommend \`${command}\` for any log. No action is needed.`;
+  const summarize = (part: P) => (part.decision === 'nothing to do' ? 'nothing to do.' : verb.summary(part));
   const ending = { ...plan, problems: [], needs: consentFlags(plan.needs), given: consentFlags(plan.given) };
   return [
     titleOf(plan, `${command} ${logsText([...logs, ...unplanned].map(({ logId }) => logId))}`),
-    ...(isVerbose
-      ? logs.flatMap((part) => ['', describe(part)])
-      : byLogs(
-          logs.map((part) => ({
-            logId: part.logId,
-            text: part.decision === 'nothing to do' ? 'nothing to do.' : describe(part),
-          })),
-        )),
+    ...(out.isVerbose
+      ? logs.flatMap((part) => ['', verb.text(part, out)])
+      : byLogs(logs.map((part) => ({ logId: part.logId, text: summarize(part) })))),
     ...byLogs(unplanned.map(({ logId, because }) => ({ logId, text: `NOT CHANGED. ${because}` }))),
     ...endingText(ending),
   ].join('\n');

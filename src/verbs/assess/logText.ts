@@ -21,6 +21,8 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
   const isRolledBack = assessment.findings.some(
     ({ code, logId }) => logId === log.logId && ROLLBACKS.has(code),
   );
+  const { data, segments, trimPoint } = log;
+  const held = data && data.upTo > trimPoint ? `${trimPoint} to ${data.upTo}` : 'no contiguous range';
   const taking = isRolledBack ? 'takes appends, but has lost entries' : 'OK, takes appends';
   return listOf(
     '',
@@ -30,15 +32,10 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
     ...segmentsText(log),
     ...marginText(log),
     ...lossText(log, assessment.cluster.engine),
-    ...dataText(log),
+    data !== null &&
+      `  Entries in the repository: ${held}; ${data.whole} of ${segments.length} segments are complete.`,
     ...rebuildText(log),
   );
-}
-
-function dataText({ data, segments, trimPoint }: AssessedLog): string[] {
-  if (data === null) return [];
-  const held = data.upTo > trimPoint ? `${trimPoint} to ${data.upTo}` : 'no contiguous range';
-  return [`  Entries in the repository: ${held}; ${data.whole} of ${segments.length} segments are complete.`];
 }
 
 /** The keys are the released values of `taking`. */

@@ -23,8 +23,8 @@ export function seenSince(
 ): Watched {
   const [old, current] = [findProblems(before?.last), findProblems(now)];
   const news = [
-    ...missingIn(old, current).map((one) => ({ ...one, event: 'alarm' as const })),
-    ...missingIn(current, old).map((one) => ({ ...one, event: 'cleared' as const })),
+    ...[...current].flatMap(([code, one]) => (old.has(code) ? [] : { ...one, event: 'alarm' as const })),
+    ...[...old].flatMap(([code, one]) => (current.has(code) ? [] : { ...one, event: 'cleared' as const })),
   ];
   if (before === undefined) return { last: now, changes: [], news };
   const changes = [
@@ -46,15 +46,9 @@ export function watchTexts({ last, entriesPerSecond, changes }: Watched, interva
   return assessTexts(last).map((text) => [...head, text].join('\n'));
 }
 
-type Problems = ReadonlyMap<string, Omit<AlarmMessage, 'event'>>;
-
-function findProblems(observed: Assessment | undefined): Problems {
+function findProblems(observed: Assessment | undefined): Map<string, Omit<AlarmMessage, 'event'>> {
   const problems = observed?.causes.filter(({ severity }) => severity !== 'info') ?? [];
   return new Map(problems.map(({ code, message }) => [code, { code, message, logId: null }]));
-}
-
-function missingIn(some: Problems, others: Problems) {
-  return [...others.values()].filter(({ code }) => !some.has(code));
 }
 
 /** Counts only logs whose sequencer reported the tail both times, because a lower bound can jump. */

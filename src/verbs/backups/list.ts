@@ -181,7 +181,9 @@ export function diffChains(from: Chain, to: Chain): ChainChange[] {
   const [before, after] = [describeGeneration(from.generation), describeGeneration(to.generation)];
   if (!sameGeneration(from.generation, to.generation))
     add('generation', `A recovery changed the generation from ${before} to ${after}.`);
-  changes.push(...segmentChanges(from, to));
+  const [was, is] = [from, to].map(({ segments }) => new Map(segments.map((one) => [one.index, one])));
+  const indexes = new Set([...from.segments, ...to.segments].map(({ index }) => index).sort((a, b) => a - b));
+  for (const index of indexes) changes.push(...segmentChange(index, was?.get(index), is?.get(index), to));
   if (from.trimPoint !== to.trimPoint)
     add('trimPoint', `The trim point moved from ${from.trimPoint} to ${to.trimPoint}.`);
   for (const store of to.retired)
@@ -197,13 +199,6 @@ export function diffChains(from: Chain, to: Chain): ChainChange[] {
     if (!from.dismissed?.includes(loglet))
       add('dismissed', `The entries of loglet ${loglet}, which is not in the chain, were dismissed.`);
   return changes;
-}
-
-function segmentChanges(from: Chain, to: Chain): ChainChange[] {
-  const before = new Map(from.segments.map((segment) => [segment.index, segment]));
-  const after = new Map(to.segments.map((segment) => [segment.index, segment]));
-  const indexes = [...new Set([...before.keys(), ...after.keys()])].sort((a, b) => a - b);
-  return indexes.flatMap((index) => segmentChange(index, before.get(index), after.get(index), to));
 }
 
 function segmentChange(

@@ -155,10 +155,10 @@ async function planLog(
       skipped ??= `${formatId(found.ref)} is damaged.`;
       continue;
     }
-    const { kind, version, takenAt } = found.document;
+    const { kind, takenAt } = found.document;
     const chain = found.document.kind === 'snapshot' ? belowTrimPoint(found.document.chain) : undefined;
     if (kind === 'snapshot' || kind === 'gap')
-      entries.push({ ref: found.ref, version, kind, takenAt, ...(chain && { chain }) });
+      entries.push({ ref: found.ref, kind, takenAt, ...(chain && { chain }) });
   }
   if (skipped !== undefined)
     return { logId, kept: entries.length, chains: [], delete: [], newest: undefined, skipped };
@@ -228,7 +228,6 @@ interface Retention {
 }
 
 interface Prunable {
-  readonly version: number;
   readonly kind: 'snapshot' | 'gap';
   readonly takenAt: number;
 }

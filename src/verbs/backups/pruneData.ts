@@ -36,16 +36,9 @@ export function prunableData(
  * ends. If no chain lists that segment, the manifest is kept.
  */
 function endOf(named: NamedData, retained: readonly Chain[]): Position {
-  switch (named.kind) {
-    case 'object':
-      return named.object.to;
-    case 'segment':
-      return named.ref.end;
-    case 'part': {
-      const [segment] = retained.flatMap((chain) => findSegment(chain, named.logletId) ?? []);
-      return segment?.end ?? NEVER;
-    }
-  }
+  if (named.kind === 'object') return named.object.to;
+  if (named.kind === 'segment') return named.ref.end;
+  return retained.flatMap((chain) => findSegment(chain, named.logletId) ?? [])[0]?.end ?? NEVER;
 }
 
 /** Reads every manifest of the log. If a manifest is damaged, none of its segment's objects counts as superfluous. */

@@ -122,7 +122,9 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
     const ref = await findSnapshot(run.deps, id);
     logs.push(await restoreLog(run, ref.logId, () => run.deps.snapshots.find(ref)));
   }
-  const verdict = decideVerdict(logs);
+  const kinds = new Set(logs.flatMap(({ problems }) => problems.map(({ kind }) => kind)));
+  const isClean = kinds.size === 0 && logs.length > 0;
+  const verdict = kinds.has('mismatch') ? 'mismatch' : isClean ? 'ok' : 'attention';
   return {
     ok: verdict === 'ok',
     repository: run.deps.snapshots.repository.url,
@@ -160,15 +162,17 @@ async function restoreLog(
   const begun = clock.now();
   const found = await find();
   const took = () => Math.max(0, clock.now() - begun);
-  if (found === undefined || 'problem' in found) {
-    const message =
-      found === undefined
-        ? `Log ${logId} has no such snapshot.`
-        : `The snapshot of ${describeRef(found.ref)} cannot be used: ${found.problem}`;
-    const kind = found === undefined ? ('behind' as const) : ('mismatch' as const);
-    const named = found === undefined ? null : formatId(found.ref);
-    return { logId, id: named, ...NOT_RESTORED, problems: [{ kind, message }], durationMs: took() };
-  }
+  const unusable = (id: string | null, kind: Problem['kind'], message: string): RestoredLog => {
+    return { logId, id, ...NOT_RESTORED, problems: [{ kind, message }], durationMs: took() };
+  };
+  if (found === undefined) return unusable(null, 'behind', `Log ${logId} has no such snapshot.`);
+  const id = formatId(found.ref);
+  if ('problem' in found)
+    return unusable(
+      id,
+      'mismatch',
+      `The snapshot of ${describeRef(found.ref)} cannot be used: ${found.problem}`,
+    );
   const { chain } = found.document;
   const restored = await restore(into, chain);
   const durationMs = took();
@@ -182,7 +186,7 @@ async function restoreLog(
     });
   return {
     logId,
-    id: formatId(found.ref),
+    id,
     generation: chain.generation,
     version: chain.version,
     restored,
@@ -204,12 +208,6 @@ async function restore(into: MetaStore, chain: Chain): Promise<boolean> {
     });
   const back = await into.get(chain.logId);
   return back !== undefined && chainDigest(back) === chainDigest(chain);
-}
-
-function decideVerdict(logs: readonly RestoredLog[]): TestRestoreResult['verdict'] {
-  const kinds = new Set(logs.flatMap(({ problems }) => problems.map(({ kind }) => kind)));
-  if (kinds.has('mismatch')) return 'mismatch';
-  return kinds.size > 0 || logs.length === 0 ? 'attention' : 'ok';
 }
 
 type Problem = RestoredLog['problems'][number];

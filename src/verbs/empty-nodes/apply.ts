@@ -1,16 +1,15 @@
 import { nextCommand } from '../../core/commandLine.ts';
-import { omitUndefined } from '../../core/compare.ts';
 import { missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { listOf, momentText } from '../../core/text.ts';
-import type { NodeLocation } from '../../engines/restate/cluster.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { nextByDecision, type PlanKind, type RestateApplying, refuseByDecision } from '../../plans/flow.ts';
+import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../plans/nodeSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, planner, runProcedure, type Step } from '../../plans/steps.ts';
+import { type Procedure, planner, runProcedure } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { observeForEmptying } from './observe.ts';
@@ -22,7 +21,6 @@ const RESTORE = nextCommand('restore', '--to', 'latest');
 
 /** All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run. */
 function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
-  const forEach = (step: (node: PlannedNode) => Step<Emptying>): Step<Emptying>[] => nodes.map(step);
   return {
     steps: [
       {
@@ -31,32 +29,15 @@ function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedu
         isReadOnly: true,
         run: assertUnchanged,
       },
-      ...forEach((node) => ({
-        name: `stop ${node.name}`,
-        describe: `Stop ${node.name}.`,
-        run: (input) => input.deps.processControl.stop(locate(input, node), 'in order'),
-      })),
-      ...forEach((node) => ({
-        name: `set aside the data of ${node.name}`,
-        describe: `Move all data of ${node.name} into a subdirectory, without deleting it.`,
-        run: (input) => input.deps.processControl.setDataAside(locate(input, node), input.journal.runId),
-      })),
-      ...(startsNodes
-        ? forEach((node) => ({
-            name: `start ${node.name}`,
-            describe: `Start ${node.name}.`,
-            run: (input) => input.deps.processControl.start(locate(input, node)),
-          }))
-        : []),
+      ...nodes.map((node) => stopNodeStep(node, `Stop ${node.name}.`, 'in order')),
+      ...nodes.map((node) =>
+        setDataAsideStep(node, `Move all data of ${node.name} into a subdirectory, without deleting it.`),
+      ),
+      ...nodes.map((node) => startsNodes && startNodeStep(node, `Start ${node.name}.`)),
       startsNodes && { name: 'verify', describe: 'Check that the nodes stay empty.', run: assertStayEmpty },
     ],
     result: ({ journal }) => `data.${journal.runId}.old`,
   };
-}
-
-function locate({ deps }: Emptying, { name, address, dataDir }: PlannedNode): NodeLocation {
-  const configured = deps.processControl.locations.find((one) => one.name === name);
-  return { ...omitUndefined({ dataDir }), ...configured, name, address };
 }
 
 /** A saved plan may be applied after the nodes were restored, or after they have begun to serve calls. */

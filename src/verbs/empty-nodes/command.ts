@@ -13,7 +13,7 @@ export const emptyNodesCommand: Command<PlanApp, 'empty-nodes'> = async (app, _,
       '`empty-nodes` applies only to Restate. For a native cluster, `vlog-dr guide` prepares the restore.',
     );
   const observed = await observeForEmptying(restateDeps(connection));
-  const named = options.texts('setAside').flatMap((text) => text.split(','));
+  const named = options.list('setAside');
   const unknown = named.find((name) => observed.remains.nodes.every((node) => node.name !== name));
   if (unknown !== undefined) throw usageError(`--set-aside names ${unknown}, but there is no such node.`);
   const plan = planEmptyNodes(observed, new Set(named));

@@ -3,7 +3,7 @@ import { encodeConsent, hasConsent, listGiven } from '../../core/consent.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
-import { assessPlacement, type PlacedMember } from '../../core/placement/members.ts';
+import { assessPlacement } from '../../core/placement/members.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
 import type { Consent } from '../../core/reconstruct/consent.ts';
 import { listOf } from '../../core/text.ts';
@@ -12,11 +12,11 @@ import {
   describeMember,
   describeSurvivor,
   mayServeElsewhere,
-  type Placement,
   placedMember,
   placeMembers,
   problemsOfMaking,
 } from '../../plans/newMetaStore/plan.ts';
+import type { Placement } from '../../plans/newMetaStore/schema.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { PlanInput } from '../rebuild-metastore/index.ts';
 import type { RebuildPlan } from '../rebuild-metastore/native/schema.ts';
@@ -81,9 +81,14 @@ export function draftForceNewCluster(
     needs,
     given,
   };
+  const losses = input.tolerance && placed.length > 0 && toleratedQuorumLoss(placed, input.tolerance);
   return {
     ...body,
-    problems: [...findProblems(body), ...intolerable(placed, input.tolerance)],
+    problems: listOf(
+      ...findProblems(body),
+      losses &&
+        `With its members in these locations, the MetaStore may lose its majority after the loss of ${describeLosses(losses)}, which the configuration requires it to survive.`,
+    ),
     assumptions: listAssumptions(body),
   };
 }
@@ -98,14 +103,6 @@ function placedMembers({ remains }: ForceNewClusterInput, { first, serving, addi
   );
   const all = [...(first === undefined ? [] : [first]), ...serving, ...silent, ...additions];
   return all.map(placedMember);
-}
-
-function intolerable(members: readonly PlacedMember[], tolerance: Tolerance | undefined): string[] {
-  const losses = tolerance && members.length > 0 ? toleratedQuorumLoss(members, tolerance) : undefined;
-  if (losses === undefined) return [];
-  return [
-    `With its members in these locations, the MetaStore may lose its majority after the loss of ${describeLosses(losses)}, which the configuration requires it to survive.`,
-  ];
 }
 
 function decide(

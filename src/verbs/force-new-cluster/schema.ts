@@ -1,10 +1,9 @@
 import { z } from 'zod';
-import { memberConfigSchema } from '../../config/members.ts';
 import { type Frozen, logIdSchema, versionSchema } from '../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
 import { memberPlacementSchema } from '../../core/placement/members.ts';
 import { startedMemberSchema } from '../../engines/metastore/admin.ts';
-import { plannedMemberSchema, survivorShape } from '../../plans/newMetaStore/schema.ts';
+import { placementShape, plannedMemberSchema, survivorShape } from '../../plans/newMetaStore/schema.ts';
 import { planHead, plannedResult } from '../../plans/plan.ts';
 import { logResultSchema, planSchema, rebuildResultSchema } from '../rebuild-metastore/native/schema.ts';
 
@@ -30,14 +29,7 @@ export const forceNewClusterPlanSchema = z.strictObject({
     z.strictObject({ logId: logIdSchema, knew: versionSchema.nullable(), segmentsUnknown: z.number().int() }),
   ),
   token: z.string(),
-  /** Absent if members are already serving. */
-  first: memberConfigSchema.exactOptional(),
-  /** The members of the serving cluster, if there is one. */
-  serving: z.array(memberConfigSchema),
-  /** The id that the engine gives the serving cluster, if there is one. */
-  servingClusterId: z.string().exactOptional(),
-  /** The members to add, one at a time. */
-  additions: z.array(memberConfigSchema),
+  ...placementShape,
   /** The members' locations, and the failures that would cost the majority. Absent for a MetaStore without members. */
   placement: memberPlacementSchema.exactOptional(),
   /** The chains, their generation and their proof, as `rebuild-metastore` plans them. */

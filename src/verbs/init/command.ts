@@ -1,12 +1,13 @@
-import type { Cli, Command, Endpoints, Files } from '../../cli/app.ts';
+import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../cli/options.ts';
 import { reportUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initFromServer, initNew } from './native.ts';
 import { initKubernetes, initRestate } from './restate.ts';
+import type { InitApp } from './write.ts';
 
 /** `init`: writes a configuration file. It never overwrites one. */
-export const initCommand: Command<Cli & Files & Endpoints, 'init'> = async (app, _, options) => {
+export const initCommand: Command<InitApp, 'init'> = async (app, _, options) => {
   const driver = options.oneOf('driver', ['native', 'restate']);
   const [isNew, isRecovery] = [options.flag('new'), options.text('fromRepository') !== undefined];
   if (options.text('kubernetes') !== undefined) {

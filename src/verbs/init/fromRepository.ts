@@ -1,4 +1,4 @@
-import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
+import { type Cli, optionOrAnswer } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { AnyConfig, Config, RestateConfig } from '../../config/config.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
@@ -13,11 +13,11 @@ import { reportUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
 import { listNodes } from './restate.ts';
 import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
-import { completeConfig, outputFile } from './write.ts';
+import { completeConfig, type InitApp, outputFile } from './write.ts';
 
 /** `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags to it. */
 export async function initFromRepository(
-  app: Cli & Files & Endpoints,
+  app: InitApp,
   options: Options<'init'>,
   driver: Driver | undefined,
 ): Promise<ExitCode> {

@@ -1,4 +1,4 @@
-import { type Cli, type Endpoints, type Files, optionOrAnswer } from '../../cli/app.ts';
+import { type Cli, type Files, optionOrAnswer } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import { type DraftCredentials, type DraftServer, draftConfig } from '../../config/draft.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../../config/normalize.ts';
@@ -9,7 +9,7 @@ import type { ServerId } from '../../core/ids.ts';
 import { plural } from '../../core/text.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { parseByServer } from './flags.ts';
-import { pathInConfig, writeConfig } from './write.ts';
+import { type InitApp, pathInConfig, writeConfig } from './write.ts';
 
 /** The default of `serve logserver --location`. */
 const DEFAULT_LOCATION = 'local/z1/r1';
@@ -40,10 +40,7 @@ export async function initNew(app: Cli & Files, options: Options<'init'>): Promi
 }
 
 /** `init --address`: asks one LogServer for the cluster's id and members. */
-export async function initFromServer(
-  app: Cli & Files & Endpoints,
-  options: Options<'init'>,
-): Promise<ExitCode> {
+export async function initFromServer(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
   const urls = parseByServer(options, 'server', 'URL');
   const message = 'Address of any LogServer (http://HOST:PORT):';
   const address = await optionOrAnswer(app, options, { name: 'address', message });

@@ -15,13 +15,13 @@ import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { mergeNewest } from '../../engines/restate/observe/observeLogs.ts';
-import { writeConfig } from './write.ts';
+import { type InitApp, writeConfig } from './write.ts';
 
 /**
  * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from the
  * operator.
  */
-export async function initRestate(app: Cli & Files & Endpoints, options: Options<'init'>): Promise<ExitCode> {
+export async function initRestate(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
   const message = 'Fabric address of any node (http://HOST:5122):';
   const address = parseAddress(await optionOrAnswer(app, options, { name: 'address', message }), '--address');
   const tls = readTlsFiles(app, options);
@@ -30,7 +30,13 @@ export async function initRestate(app: Cli & Files & Endpoints, options: Options
   const { answers, nodes } = replies;
   // A node that has not joined knows its configured cluster name too.
   const name = answers[0]?.ident.clusterName;
-  if (name === undefined) throw noNodeAnswers(address, replies);
+  if (name === undefined)
+    throw new DrError('E_UNREACHABLE', {
+      message: `No Restate node answers at ${address}: ${replies.silent.map(({ reason }) => reason).join('; ')}. No file was written.`,
+      hint: replies.silent.some(({ accessFailure }) => accessFailure !== undefined)
+        ? 'The server refused the connection. Check --ca-file, --cert-file and --key-file.'
+        : 'Use the fabric address of a node (port 5122 by default), not the address of its admin API.',
+    });
   const wanted = options.text('name') ?? name;
   if (wanted !== name) throw usageError(`The cluster at ${address} is named ${name}. Omit --name.`);
   const settings = await cluster.settings();
@@ -77,20 +83,8 @@ function dataDirOf(
   return directory.startsWith('/') && directory.endsWith(`/${name}`) ? { dataDir: directory } : {};
 }
 
-function noNodeAnswers(address: string, { silent }: ReturnType<typeof splitAnswers>): DrError {
-  return new DrError('E_UNREACHABLE', {
-    message: `No Restate node answers at ${address}: ${silent.map(({ reason }) => reason).join('; ')}. No file was written.`,
-    hint: silent.some(({ accessFailure }) => accessFailure !== undefined)
-      ? 'The server refused the connection. Check --ca-file, --cert-file and --key-file.'
-      : 'Use the fabric address of a node (port 5122 by default), not the address of its admin API.',
-  });
-}
-
 /** `init --kubernetes`: discovers a Restate cluster's pods and volumes, and queries its nodes through port-forwards. */
-export async function initKubernetes(
-  app: Cli & Files & Endpoints,
-  options: Options<'init'>,
-): Promise<ExitCode> {
+export async function initKubernetes(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
   const [, namespace, statefulSet] =
     /^([a-z0-9][a-z0-9-]*)(?:\/([a-z0-9.-]+))?$/.exec(options.text('kubernetes') ?? '') ?? [];
   if (namespace === undefined) throw usageError('--kubernetes expects NAMESPACE or NAMESPACE/STATEFULSET.');

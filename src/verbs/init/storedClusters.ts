@@ -1,4 +1,4 @@
-import type { Cli, Endpoints, Files } from '../../cli/app.ts';
+import type { Cli, Files } from '../../cli/app.ts';
 import { type Options, usageError } from '../../cli/options.ts';
 import type { RepositoryConfig } from '../../config/config.ts';
 import { extractCluster } from '../../config/edits.ts';
@@ -14,6 +14,7 @@ import { clustersIn, loadConfig, type SavedConfig } from '../../repository/ident
 import type { Repository } from '../../repository/repository.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
+import type { InitApp } from './write.ts';
 
 export type Driver = 'native' | 'restate';
 
@@ -38,7 +39,7 @@ export interface Found {
 
 /** Opens the repository of `--from-repository`, and selects the cluster to recover. */
 export async function findStoredCluster(
-  app: Cli & Files & Endpoints,
+  app: InitApp,
   options: Options<'init'>,
   driver: Driver | undefined,
 ): Promise<Found> {
@@ -51,22 +52,14 @@ export async function findStoredCluster(
     const repository = keyless(await app.openRepository(config));
     const all = await listClusters(app, repository, id);
     if (all.length === 0) continue;
-    const name = selectName(app, options, all);
+    // Earlier releases ignored `--name`, so a name that matches no cluster is not an error.
+    const wanted = options.text('name');
+    const name = all.find((cluster) => cluster.name === wanted)?.name;
+    if (name !== wanted)
+      app.reporter.warn(`--name has no effect, because the repository holds no cluster named ${wanted}.`);
     return { repository, access, cluster: choose(repository, all, { driver, id, name }) };
   }
   throw usageError(`${access.url} holds no backup of any cluster. Check the URL, including its prefix.`);
-}
-
-/** Earlier releases ignored `--name`, so a name that matches no cluster is not an error. */
-function selectName(
-  { reporter }: Cli,
-  options: Options<'init'>,
-  all: readonly StoredCluster[],
-): string | undefined {
-  const name = options.text('name');
-  if (name === undefined || all.some((cluster) => cluster.name === name)) return name;
-  reporter.warn(`--name has no effect, because the repository holds no cluster named ${name}.`);
-  return undefined;
 }
 
 async function resolveRepository(app: Files, options: Options<'init'>): Promise<RepositoryConfig> {
@@ -89,7 +82,8 @@ async function resolveRepository(app: Files, options: Options<'init'>): Promise<
 /** A Restate cluster that a restore has replaced is listed only if it is `wanted`. */
 async function listClusters(app: Cli, repository: Repository, wanted?: string): Promise<StoredCluster[]> {
   const native = (await clustersIn(repository)).map(async (id): Promise<StoredCluster> => {
-    const saved = reduce(await loadConfig({ repository, clusterId: id }), { id });
+    const whole = await loadConfig({ repository, clusterId: id });
+    const saved = whole && { ...whole, text: extractCluster(whole.text, { id }) };
     // An invalid configuration of one cluster must not prevent the recovery of another.
     const config =
       saved && (await ignoreDrError(() => parseConfigText(saved.text, 'the saved configuration')));
@@ -108,15 +102,9 @@ async function listClusters(app: Cli, repository: Repository, wanted?: string): 
 async function describeRestate(backups: SetBackups, fingerprint: bigint): Promise<StoredCluster> {
   const nodes = (await readNewestRegisters(backups, fingerprint))?.nodes;
   const identity = { id: String(fingerprint), ...omitUndefined({ name: nodes?.clusterName }) };
-  const saved = reduce(await loadRestateConfig(backups.repository, fingerprint), identity);
+  const whole = await loadRestateConfig(backups.repository, fingerprint);
+  const saved = whole && { ...whole, text: extractCluster(whole.text, identity) };
   return { driver: 'restate', ...identity, ...omitUndefined({ saved, nodes }) };
-}
-
-function reduce(
-  saved: SavedConfig | undefined,
-  identity: Parameters<typeof extractCluster>[1],
-): SavedConfig | undefined {
-  return saved && { savedAt: saved.savedAt, text: extractCluster(saved.text, identity) };
 }
 
 function choose(

@@ -16,6 +16,7 @@ import { MOMENT_FORMS, parseMoment, resolveMoment } from '../../core/moment.ts';
 import { type Advice, momentText } from '../../core/text.ts';
 import { createObject } from '../../repository/documents.ts';
 import { encodeDocument, withDigest } from '../../repository/native/snapshots/format.ts';
+import type { Repository } from '../../repository/repository.ts';
 import {
   digestInKey,
   type Held,
@@ -119,7 +120,7 @@ export async function listRetained(
           ? held === undefined && splitName(name) === undefined
           : held?.signer?.text === revoked;
       if (!isOfKey && held?.sha256 === undefined) continue;
-      const problem = isOfKey ? await tooLate(signers, name, before) : undefined;
+      const problem = isOfKey && before !== undefined ? await tooLate(signers.raw, name, before) : undefined;
       const digest = problem === undefined ? await digestOf(signers, held ?? { name }) : undefined;
       if (digest === undefined) unused.push({ name, problem: problem ?? 'It does not match its signature.' });
       else objects[name] = digest;
@@ -127,17 +128,10 @@ export async function listRetained(
   return { objects, unused };
 }
 
-async function tooLate(
-  { raw }: Pick<Signers, 'raw'>,
-  name: string,
-  before: number | undefined,
-): Promise<string | undefined> {
-  if (before === undefined) return undefined;
+async function tooLate(raw: Repository, name: string, before: number): Promise<string | undefined> {
   const storedAt = await raw.storedAt?.(name);
-  if (storedAt !== undefined && storedAt < before) return undefined;
-  return storedAt === undefined
-    ? 'The repository does not report when it was stored.'
-    : `It was stored ${momentText(storedAt)}.`;
+  if (storedAt === undefined) return 'The repository does not report when it was stored.';
+  return storedAt < before ? undefined : `It was stored ${momentText(storedAt)}.`;
 }
 
 /** Returns the digest of the bytes as stored, or `undefined` if they differ from the bytes that were signed. */

@@ -24,7 +24,11 @@ export async function appendAll(
   let acknowledged = 0;
   for await (const batch of batches(payloads)) {
     entries += batch.length;
-    const result = await appendBatch(log, batch, acknowledged);
+    const result = await log.append(batch).catch((error: unknown): AppendResult => {
+      if (acknowledged === 0 || !(error instanceof DrError) || error.code !== 'E_APPEND_FAILED') throw error;
+      // A partial result keeps the failure from hiding the entries that were acknowledged before it.
+      return { outcome: 'partial', positions: [], missing: batch.length };
+    });
     const positions = result.positions.slice(0, countAcknowledged(result));
     acknowledged += positions.length;
     for (const position of positions) extend(ranges, position);
@@ -39,22 +43,6 @@ export async function appendAll(
 /** How many of the positions in a result are certainly in the log. */
 export function countAcknowledged(result: AppendResult): number {
   return result.outcome === 'unknown' ? result.acknowledged : result.positions.length;
-}
-
-async function appendBatch(
-  log: VirtualLog,
-  batch: readonly Uint8Array[],
-  before: number,
-): Promise<AppendResult> {
-  try {
-    return await log.append(batch);
-  } catch (error) {
-    // Report a partial result instead of throwing, so that the failure does not hide the entries acknowledged before
-    // it.
-    const isNone = error instanceof DrError && error.code === 'E_APPEND_FAILED';
-    if (before === 0 || !isNone) throw error;
-    return { outcome: 'partial', positions: [], missing: batch.length };
-  }
 }
 
 function extend(ranges: { from: Position; to: Position }[], position: Position): void {
@@ -110,7 +98,8 @@ export async function* splitLines(
   for await (const chunk of chunks) {
     let start = 0;
     for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
-      const line = length === 0 ? chunk.slice(start, end) : join([...pieces, chunk.subarray(start, end)]);
+      const line =
+        length === 0 ? chunk.slice(start, end) : Buffer.concat([...pieces, chunk.subarray(start, end)]);
       yield line.at(-1) === 13 ? line.subarray(0, -1) : line;
       pieces = [];
       length = 0;
@@ -122,11 +111,7 @@ export async function* splitLines(
     // The extra byte may be the carriage return of a line that is exactly at the limit.
     if (length > longest + 1) throw refused(`Line ${number} is longer than ${longest} bytes.`);
   }
-  if (length > 0) yield join(pieces);
-}
-
-function join(pieces: readonly Uint8Array[]): Uint8Array {
-  return pieces.length === 1 && pieces[0] !== undefined ? pieces[0] : Buffer.concat(pieces);
+  if (length > 0) yield Buffer.concat(pieces);
 }
 
 /**
@@ -140,19 +125,16 @@ export async function* untilInterrupted(
   const reading = lines[Symbol.asyncIterator]();
   for (let taken = 0; ; taken += 1) {
     const next = await orInterrupted({ signal }, reading.next()).catch((error: unknown) => {
-      throw signal.aborted ? interruptedAfter(taken) : error;
+      if (!signal.aborted) throw error;
+      throw new DrError('E_INTERRUPTED', {
+        message: `Interrupted after ${taken} lines. Those lines are in the log, and no later line is.`,
+        hint: `To append the rest, run the command again with the input starting at line ${taken + 1}.`,
+        context: { lines: taken },
+      });
     });
     if (next.done === true) return;
     yield next.value;
   }
-}
-
-function interruptedAfter(lines: number): DrError {
-  return new DrError('E_INTERRUPTED', {
-    message: `Interrupted after ${lines} lines. Those lines are in the log, and no later line is.`,
-    hint: `To append the rest, run the command again with the input starting at line ${lines + 1}.`,
-    context: { lines },
-  });
 }
 
 /** Parses the entries from the output of `log export`. */

@@ -1,8 +1,8 @@
-import { type Command, confirmApply } from '../../cli/app.ts';
+import { type Command, confirmApply, type Output } from '../../cli/app.ts';
 import { parseLogId, usageError } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
-import { lastSegment } from '../../core/chain.ts';
+import { type Entry, lastSegment } from '../../core/chain.ts';
 import { describeEntry } from '../../core/codec/exportedEntry.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
@@ -20,7 +20,6 @@ import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { holdingText, intervals } from '../../plans/text.ts';
 import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appendLines.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
-import { LinePrinter } from './printLines.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output of `log
@@ -74,7 +73,7 @@ export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = 
   const to = options.position('to');
   const limit = options.count('limit', 1) ?? (app.flags.json ? JSON_LIMIT : Infinity);
   const entries: object[] = [];
-  const lines = new LinePrinter((bytes) => app.out.bytes(bytes), options.flag('positions'));
+  const lines = linePrinter(app.out, options.flag('positions'));
   const reading = log.readToEnd({ from, ...(to !== undefined && { to }) });
   let next = from;
   let unread: Unread | undefined;
@@ -186,3 +185,23 @@ export const logDismissCommand: Command<PlanApp, 'log dismiss'> = async (app, [n
   const plan = await planDismiss(connection.cluster, { logId, logletId: id });
   return finishPlan(app, connection, { plan, kind: dismissKind }, options);
 };
+
+const BUFFER_BYTES = 64 * 1024;
+const NEWLINE = Buffer.from('\n');
+
+/** Prints one payload per line. It collects small entries, because a write costs more than reading such an entry. */
+function linePrinter(out: Output, withPositions: boolean) {
+  const parts: Uint8Array[] = [];
+  let bytes = 0;
+  const flush = async (): Promise<void> => {
+    bytes = 0;
+    if (parts.length > 0) await out.bytes(Buffer.concat(parts.splice(0)));
+  };
+  const print = async ({ position, payload }: Entry): Promise<void> => {
+    if (withPositions) parts.push(Buffer.from(`${position}\t`));
+    parts.push(payload, NEWLINE);
+    bytes += payload.length + NEWLINE.length;
+    if (bytes >= BUFFER_BYTES) await flush();
+  };
+  return { print, flush };
+}

@@ -8,6 +8,7 @@ import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import { listOf } from '../../core/text.ts';
 import { readBackedUp } from '../../engines/native/backedUp.ts';
 import { backupData } from '../../engines/native/backupData.ts';
 import { type Cluster, requireRegister } from '../../engines/native/cluster.ts';
@@ -17,8 +18,7 @@ import { toHolding } from '../../engines/native/displacedEntries.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import type { Journal } from '../../plans/runs/journal.ts';
-import { completePlan, type Procedure, runProcedure, type Step } from '../../plans/steps.ts';
+import { applier, completePlan, type Procedure, type Step } from '../../plans/steps.ts';
 import { endingText, holdingText, titleOf } from '../../plans/text.ts';
 import type { DismissPlan } from './results.ts';
 
@@ -65,11 +65,10 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     kind: 'dismiss',
     cluster: { id: cluster.clusterId, name: cluster.name },
     decision,
-    problems: isForked
-      ? [
-          `Log ${logId} is forked. Choose one side of the fork first with \`vlog-dr rebuild-metastore --from-loglets\`.`,
-        ]
-      : [],
+    problems: listOf(
+      isForked &&
+        `Log ${logId} is forked. Choose one side of the fork first with \`vlog-dr rebuild-metastore --from-loglets\`.`,
+    ),
     needs: [],
     given: [],
     assumptions: loglets.map(
@@ -115,9 +114,7 @@ async function replaceBackup({ cluster, plan }: Applying<DismissPlan>): Promise<
     cluster.reporter.warn(`Log ${logId} is not backed up completely. ${problem.message}`);
 }
 
-export function applyDismiss(cluster: Cluster, plan: DismissPlan, journal: Journal): Promise<void> {
-  return runProcedure(dismissSteps(plan), { cluster, plan, journal });
-}
+export const applyDismiss = applier(dismissSteps);
 
 export const dismissKind: PlanKind<DismissPlan> = {
   steps: dismissSteps,
@@ -129,7 +126,7 @@ export const dismissKind: PlanKind<DismissPlan> = {
     ].join('\n'),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_FORK'),
   apply: async (plan, { cluster, journal }) => {
-    await applyDismiss(cluster, plan, journal);
+    await applyDismiss({ cluster, plan, journal });
     const ids = plan.loglets.map((one) => one.logletId);
     return {
       results: { result: { dismissed: ids } },

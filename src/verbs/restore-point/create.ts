@@ -2,7 +2,7 @@ import { type Cli, orInterrupted, type Servers } from '../../cli/app.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
 import { dataDeps, setBackupDeps } from '../../engines/backups.ts';
-import type { AnyConnection, Connection, RestateConnection } from '../../engines/connection.ts';
+import type { AnyConnection, RestateConnection } from '../../engines/connection.ts';
 import { extendLocks } from '../../engines/locks.ts';
 import { prepareDataBackup } from '../../engines/native/repairData.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
@@ -26,13 +26,7 @@ export async function createPoint(
     });
   // A recovery from the point also needs the saved configuration or registers, which may be much older.
   await extendLocks(connection, { skipsBatches: true });
-  return connection.engine === 'restate'
-    ? await createOfRestate(app, connection, name)
-    : await createNative(app, connection, name);
-}
-
-async function createNative(app: Cli, connection: Connection, name?: string): Promise<PointCreated> {
-  const points = openPoints(connection);
+  if (connection.engine === 'restate') return await createOfRestate(app, connection, name);
   const data = await orInterrupted(app, prepareDataBackup(dataDeps(connection)));
   const deps = { ...data, points, writtenBy: `vlog-dr ${app.version}` };
   const { point, tries, warnings } = await orInterrupted(app, createNativePoint(deps, name));

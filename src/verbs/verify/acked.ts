@@ -31,13 +31,24 @@ export async function verifyAcked(
   const lost: LostEntry[] = [];
   let trimmed = 0;
   let next = 0;
+  const lose = ({ position, sha256: expected }: Acked, problem: Problem) =>
+    lost.push({ logId, position, expected, ...problem });
+  /** Compares entries from `next` on until a position cannot be read. */
+  const compareRun = async (): Promise<void> => {
+    const span = { from: acked[next]?.position ?? 0n, to: (acked.at(-1)?.position ?? 0n) + 1n };
+    for await (const entry of log.readWhole(span))
+      for (let one = acked[next]; one?.position === entry.position; one = acked[next]) {
+        const found = sha256(entry.payload);
+        if (found !== one.sha256)
+          lose(one, { problem: 'different', detail: `It holds an entry with SHA-256 ${found}.` });
+        next += 1;
+      }
+  };
   while (next < acked.length) {
-    const range = { log, logId, acked, next };
-    const { matched, stop } = await compareRun(range, lost);
-    next = matched;
+    const stop = await compareRun().then(() => BEHIND, toStop);
     const missing = acked.slice(next, stop === BEHIND ? acked.length : next + 1);
     if (stop === 'trimmed') trimmed += missing.length;
-    else for (const one of missing) lost.push(lostEntry(logId, one, stop));
+    else for (const one of missing) lose(one, stop);
     next += missing.length;
   }
   return { checked: acked.length, trimmed, lost };
@@ -48,33 +59,6 @@ type Stop = 'trimmed' | Problem;
 
 /** The position is beyond the end of the log, and so is every later one. */
 const BEHIND: Problem = { problem: 'missing', detail: 'The log ends before this position.' };
-
-function lostEntry(logId: LogId, { position, sha256: expected }: Acked, problem: Problem): LostEntry {
-  return { logId, position, expected, ...problem };
-}
-
-/** Compares entries from `next` on until a position cannot be read. Returns how far it got and why it stopped. */
-async function compareRun(
-  run: { log: VirtualLog; logId: LogId; acked: readonly Acked[]; next: number },
-  lost: LostEntry[],
-): Promise<{ matched: number; stop: Stop }> {
-  let { next } = run;
-  const first = run.acked[next]?.position ?? 0n;
-  const last = run.acked.at(-1)?.position ?? 0n;
-  try {
-    for await (const entry of run.log.readWhole({ from: first, to: last + 1n })) {
-      for (let one = run.acked[next]; one?.position === entry.position; one = run.acked[next]) {
-        const found = sha256(entry.payload);
-        const detail = `It holds an entry with SHA-256 ${found}.`;
-        if (found !== one.sha256) lost.push(lostEntry(run.logId, one, { problem: 'different', detail }));
-        next += 1;
-      }
-    }
-    return { matched: next, stop: BEHIND };
-  } catch (error) {
-    return { matched: next, stop: toStop(error) };
-  }
-}
 
 function toStop(error: unknown): Stop {
   if (!(error instanceof DrError)) throw error;

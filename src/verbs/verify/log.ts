@@ -18,15 +18,7 @@ import { ranges } from '../../plans/text.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import type { VerifyProblem } from './result.ts';
 
-export interface LogCheck {
-  readonly problems: readonly VerifyProblem[];
-  readonly segments: number;
-  readonly copies: number;
-  readonly positions: bigint;
-  readonly entries: number;
-  readonly bytes: number;
-  readonly descriptors: number;
-}
+export type LogCheck = Awaited<ReturnType<typeof verifyLog>>;
 
 /**
  * The number of segments that are verified concurrently. Several logs are verified at once too, so it must stay low
@@ -40,7 +32,7 @@ export async function verifyLog(
   log: LogState,
   { servers }: ClusterState,
   progress: (detail: string) => void,
-): Promise<LogCheck> {
+) {
   const { path } = log.rebuilt.branching;
   const total = { segments: 0, copies: 0, positions: 0n, entries: 0, bytes: 0, descriptors: 0 };
   const problems: VerifyProblem[] = [];

@@ -33,11 +33,6 @@ export interface RestateVerifyRequest {
 
 const LOGS_AT_A_TIME = 16;
 
-interface LogCheck {
-  readonly segments: readonly RecordCheck[];
-  readonly problems: readonly VerifyProblem[];
-}
-
 /**
  * Runs the `assess` checks, and checks the copies of every record and the tail of every log. Changes nothing unless
  * `probe` is set.
@@ -98,7 +93,7 @@ interface LogRequest {
   readonly probe: boolean;
 }
 
-async function verifyLog(request: LogRequest): Promise<LogCheck> {
+async function verifyLog(request: LogRequest) {
   const { cluster, logId: id, segments, nodes } = request;
   const logId = asLogId(String(id));
   const problems: VerifyProblem[] = [];

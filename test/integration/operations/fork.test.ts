@@ -145,7 +145,7 @@ describe.each(['left', 'right'] as const)('choosing the %s side', (side) => {
     const plan = await planDismiss(ops, { logId: LOG });
     expect(plan.loglets).toMatchObject([{ logletId: sides[other], from: 1n, acknowledged: 3n, to: 3n }]);
     const { journal } = memoryJournal({ runId: cluster.random.ulid(), clock: cluster.clock });
-    await applyDismiss(ops, plan, journal);
+    await applyDismiss({ cluster: ops, plan, journal });
     expect(await findings()).toEqual([]);
     expect((await planDismiss(ops, { logId: LOG })).decision).toBe('nothing to do');
   });

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import type { Output } from '../../../src/cli/app.ts';
 import { type LogId, logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { memoryJournal } from '../../../src/plans/runs/journal.ts';
@@ -59,7 +60,7 @@ it('summarizes the findings, plan and result for a dead server, and reconfigures
 
   const logs = await logsThatNeed(ops, 'reconfigure');
   const plan = await planFor(ops, logs);
-  expect(severalLogsText(plan, reconfigureKind.summary, false)).toMatchInlineSnapshot(`
+  expect(severalLogsText(plan, reconfigureKind, { isVerbose: false } as Output)).toMatchInlineSnapshot(`
     "Plan 63ff619af0e8 for test: reconfigure 30 logs (1, 3, 5, 7, 9, 11, 13, 15, …)
     30 logs (1, 3, 5, 7, 9, 11, 13, 15, …): a new last loglet on s3,s4,s5 (all).
 
@@ -144,7 +145,9 @@ it('skips a log that cannot be planned, and plans the others', async () => {
   const plan = planSeveral({ cluster: clusterOfPlan(ops), command: 'reconfigure', ...planned });
   expect(plan.decision).toBe('apply');
   expect(plan.logs.map((part) => part.logId)).toEqual(['1', '3']);
-  expect(severalLogsText(plan, reconfigureKind.summary, false)).toContain('Log 2: NOT CHANGED.');
+  expect(severalLogsText(plan, reconfigureKind, { isVerbose: false } as Output)).toContain(
+    'Log 2: NOT CHANGED.',
+  );
   // If no log can be planned, the error is thrown as it is for a single log.
   const alone = planEach([logId('2')], (log) => partFor(ops, log));
   await expect(alone).rejects.toMatchObject({ code: 'E_STALE_REGISTER' });

@@ -20,7 +20,11 @@ import { assessData, buildReport } from './report.ts';
 export async function assess(cluster: Cluster): Promise<Assessment> {
   const first = await judge(cluster);
   const isDoubtful = first.findings.some((finding) => PASSING.has(finding.code));
-  const seen = isDoubtful ? confirmed(first, await judge(cluster)) : first;
+  const second = isDoubtful ? await judge(cluster) : first;
+  const nameOf = ({ code, logId, logletId }: Finding) => [code, logId, logletId].join(' ');
+  const before = new Set(first.findings.map(nameOf));
+  const confirmed = second.findings.filter((one) => !PASSING.has(one.code) || before.has(nameOf(one)));
+  const seen = { ...second, findings: confirmed };
   const { sequencers } = seen;
   const { repository } = cluster.archive ?? {};
   const { state, findings: found } = await withUnfinishedRestore(
@@ -88,16 +92,3 @@ const PASSING: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'SEGMENT_UNDER_REPLICATED',
   'BACKUP_BEHIND',
 ]);
-
-/** Returns the second observation, without the transient findings that the first one did not also have. */
-function confirmed(first: Judged, second: Judged): Judged {
-  const before = new Set(first.findings.map(nameOf));
-  const findings = second.findings.filter(
-    (finding) => !PASSING.has(finding.code) || before.has(nameOf(finding)),
-  );
-  return { ...second, findings };
-}
-
-function nameOf({ code, logId, logletId }: Finding): string {
-  return [code, logId, logletId].join(' ');
-}

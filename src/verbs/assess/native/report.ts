@@ -170,12 +170,7 @@ function worstBackup(logs: readonly AssessedLog[]): Assessment['backup'] {
 }
 
 /** How much of a log's entries the repository has, judging by object names. */
-interface DataStanding {
-  /** The repository has every entry from the trim point up to this position. */
-  readonly upTo: Position;
-  /** The number of segments that are complete according to a manifest. */
-  readonly whole: number;
-}
+type DataStanding = NonNullable<AssessedLog['data']>;
 
 const MAX_POSITION = (1n << 63n) - 1n;
 
@@ -202,6 +197,7 @@ export async function assessData(
 async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataStanding> {
   const { trimPoint, segments } = chain;
   const refs = await listStoredSegments(archive, chain);
+  // The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete segments.
   let upTo: Position | undefined;
   let whole = 0;
   for (const { logletId, start, end, archive: place } of segments) {

@@ -3,7 +3,7 @@ import { type Chain, chainDigest, identityOf, lastSegment } from '../../../core/
 import { chainSchema } from '../../../core/codec/shapes.ts';
 import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { compareGenerations, sameGeneration } from '../../../core/generation.ts';
-import type { LogId, Position, ServerId } from '../../../core/ids.ts';
+import type { Position, ServerId } from '../../../core/ids.ts';
 import type { LogletState } from '../../../core/logletState.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { type Holding, listSides } from '../../../core/reconstruct/holdings.ts';
@@ -312,7 +312,16 @@ async function sealOtherSide(
   log: LogPlan,
   before: WrittenFile | undefined,
 ): Promise<WrittenFile> {
-  for (const holding of setAsideLoglets(log)) await seal(input, log.logId, holding);
+  const { cluster, plan } = input;
+  for (const { logletId, servers } of setAsideLoglets(log)) {
+    const replies = await sealOn(cluster.logServers, servers, { generation: plan.generation, logletId });
+    const complaints = describeReplies(replies);
+    // Unreachable servers may still accept appends from clients of the other side, until they return and are fenced.
+    if (complaints !== '')
+      cluster.reporter.warn(
+        `Loglet ${logletId}, on the other side of the fork of log ${log.logId}, is not sealed on all servers: ${complaints}. Run \`vlog-dr fence\` when they return.`,
+      );
+  }
   const observation = await observe(input.cluster, input.extra, input.into);
   const now = reconstructLog(observation, log.logId, readConsent(input.plan));
   const left = leftIn(listSides(now.branching));
@@ -338,20 +347,6 @@ async function write(
   const written: Written = { entries: 0, missing: [] };
   await writeLines(file, heldLines(cluster.logServers, loglets, written));
   return { file, ...written, loglets: loglets.map(({ logletId, to }) => ({ logletId, to })) };
-}
-
-/** Unreachable servers may still accept appends from clients of the other side, until they return and are fenced. */
-async function seal(
-  { cluster, plan }: ApplyInput,
-  logId: LogId,
-  { logletId, servers }: Holding,
-): Promise<void> {
-  const replies = await sealOn(cluster.logServers, servers, { generation: plan.generation, logletId });
-  const complaints = describeReplies(replies);
-  if (complaints !== '')
-    cluster.reporter.warn(
-      `Loglet ${logletId}, on the other side of the fork of log ${logId}, is not sealed on all servers: ${complaints}. Run \`vlog-dr fence\` when they return.`,
-    );
 }
 
 /** The loglets of the sides that are not kept, except the last common one, which stays in the chain. */

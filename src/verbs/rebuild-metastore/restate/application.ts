@@ -74,26 +74,18 @@ export async function checkInvocations(messaging: Messaging): Promise<Applicatio
     const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(deps.cluster));
     const calls = hasFillers(plan) ? await settleCalls(messaging) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messaging);
-    const stuck = [
-      ...calls.unanswered.map(({ callerId: id, callerTarget: target, calleeId }) =>
-        describeStuck(id, target, `it is waiting for ${calleeId}, of which Restate has no record`),
-      ),
-      ...pinned.map(({ id, target, deployment }) =>
-        describeStuck(id, target, `it is pinned to the lost deployment ${deployment}`),
-      ),
-    ];
-    return {
-      resentResults: calls.resent,
-      stuckInvocations: [...new Map(stuck.map((one) => [one.id, one])).values()],
-    };
+    const stuck = new Map<string, StuckInvocation>();
+    const add = (id: string, target: string, reason: string) =>
+      stuck.set(id, { id, target, reason, command: `restate invocations kill ${id}` });
+    for (const { callerId, callerTarget, calleeId } of calls.unanswered)
+      add(callerId, callerTarget, `it is waiting for ${calleeId}, of which Restate has no record`);
+    for (const { id, target, deployment } of pinned)
+      add(id, target, `it is pinned to the lost deployment ${deployment}`);
+    return { resentResults: calls.resent, stuckInvocations: [...stuck.values()] };
   } catch (error) {
     if (!isPortError(error)) throw error;
     return { invocationsUnchecked: error.message };
   }
-}
-
-function describeStuck(id: string, target: string, reason: string): StuckInvocation {
-  return { id, target, reason, command: `restate invocations kill ${id}` };
 }
 
 /**

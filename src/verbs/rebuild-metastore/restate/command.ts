@@ -35,7 +35,7 @@ import { describeApplication, describeLoss, needsAttention } from './application
 import { planRegisters, registersSteps } from './apply.ts';
 import { observeForRebuild } from './observe.ts';
 import { registersConsent, statedIn } from './request.ts';
-import type { NewEtcd, RegistersPlan, RestateLogPlan } from './schema.ts';
+import type { NewEtcd, PlannedRegister, RegistersPlan, RestateLogPlan } from './schema.ts';
 import type { RegistersApplied } from './settle.ts';
 
 interface RebuildRequest {
@@ -236,7 +236,7 @@ function plainTogether(logs: readonly RestateLogPlan[]): string[] {
   ];
 }
 
-function registerText(register: RegistersPlan['registers'][number]): string {
+function registerText(register: PlannedRegister): string {
   return `  ${register.key}: ${versionText(register)}`;
 }
 

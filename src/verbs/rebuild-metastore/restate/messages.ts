@@ -179,12 +179,9 @@ export async function append(
   records: readonly NewRecord[],
 ): Promise<void> {
   await retry(clock, RETRYING, async () => {
-    const leader = (await deps.cluster.replicas())?.find(
-      ({ partitionId, leads }) => partitionId === partition.id && leads,
-    );
-    const address = plan.nodes.find(
-      ({ id }) => leader !== undefined && id === toServerId(leader.node.id),
-    )?.address;
+    const replicas = await deps.cluster.replicas();
+    const leader = replicas?.find(({ partitionId, leads }) => partitionId === partition.id && leads);
+    const address = leader && plan.nodes.find(({ id }) => id === toServerId(leader.node.id))?.address;
     if (address === undefined)
       throw new PortError('unavailable', {
         subject: `restate partition ${partition.id}`,

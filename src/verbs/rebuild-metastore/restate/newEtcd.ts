@@ -53,12 +53,8 @@ export function etcdSteps(
       throw refusal('E_USAGE', {
         message: 'This plan makes a new etcd, but the configuration names no etcd members.',
       });
-    await runSteps(steps, {
-      ...withSaved(input, saved),
-      admin,
-      reporter,
-      made: saved.value.plan.newEtcd ?? made,
-    });
+    const now = withSaved(input, saved);
+    await runSteps(steps, { ...now, admin, reporter, made: now.plan.newEtcd ?? made });
   };
   return [{ inner: steps, run }];
 }

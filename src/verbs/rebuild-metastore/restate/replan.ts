@@ -67,10 +67,12 @@ export function readConsent(plan: RegistersPlan): RegistersConsent {
  */
 function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   const { store } = reviewed;
+  const missing = missingFlags(now);
+  const refusals = missing.length > 0 ? [`it now needs ${missing.join(' ')}`] : now.problems;
   return listOf(
     now.cluster.id !== reviewed.cluster.id && `this is cluster ${now.cluster.id}, not ${reviewed.cluster.id}`,
     now.store.state !== store.state && `the metadata store ${STORE[now.store.state]} now`,
-    ...refusals(now),
+    ...(now.decision === 'refuse' ? refusals : []),
     ...lossesBeyond(reviewed, now),
     ...unknownsBeyond(reviewed, now),
     ...stepsBeyond(reviewed, now),
@@ -79,12 +81,6 @@ function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
 }
 
 const STORE = { serves: 'serves', empty: 'is empty', lost: 'is lost' } as const;
-
-function refusals({ decision, needs, given, problems }: RegistersPlan): readonly string[] {
-  if (decision !== 'refuse') return [];
-  const missing = missingFlags({ needs, given });
-  return missing.length > 0 ? [`it now needs ${missing.join(' ')}`] : problems;
-}
 
 function lossesBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   return now.logs.flatMap(({ logId, loss }) => {

@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import { memberConfigSchema } from '../../../config/members.ts';
 import {
   digestSchema,
   type Frozen,
@@ -11,7 +10,7 @@ import {
 } from '../../../core/codec/common.ts';
 import { STORE_KINDS } from '../../../core/restate/evidence.ts';
 import { UNKNOWN_CODES } from '../../../core/restate/rebuildSet.ts';
-import { plannedMemberSchema, survivorShape } from '../../../plans/newMetaStore/schema.ts';
+import { placementShape, plannedMemberSchema, survivorShape } from '../../../plans/newMetaStore/schema.ts';
 import { replicationSchema, restateHead } from '../../../plans/plan.ts';
 
 const version = z.number().int().min(0).max(0xffff_ffff);
@@ -108,12 +107,7 @@ const newEtcdSchema = z.strictObject({
   growTo: z.number().int().min(1),
   members: z.array(plannedMemberSchema),
   survivors: z.array(setSurvivorSchema),
-  /** Absent if members are already serving. */
-  first: memberConfigSchema.exactOptional(),
-  serving: z.array(memberConfigSchema),
-  servingClusterId: z.string().exactOptional(),
-  /** The members to add, one at a time. */
-  additions: z.array(memberConfigSchema),
+  ...placementShape,
 });
 export type NewEtcd = Frozen<z.infer<typeof newEtcdSchema>>;
 

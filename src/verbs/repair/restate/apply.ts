@@ -4,6 +4,7 @@ import { refusal } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PlanKind } from '../../../plans/flow.ts';
+import { setDataAsideStep } from '../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { type Procedure, planner, runProcedure, type Step, StepResult } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
@@ -17,7 +18,6 @@ import {
   type RepairInput,
   readmitStep,
   removeStep,
-  setDataAsideStep,
   setPartitionsAsideStep,
   startStep,
   stopStep,
@@ -49,7 +49,11 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
       ...rejoin.flatMap((node) => [
         stopStep(node),
         ...remove.filter(({ name }) => name === node.name).map(removeStep),
-        node.setAside && setDataAsideStep(node),
+        node.setAside &&
+          setDataAsideStep(
+            node,
+            `Move all data of ${node.name} aside, without deleting it. Restate refuses a directory that belongs to another node id.`,
+          ),
         startStep(node),
         joinStoreStep(node),
       ]),

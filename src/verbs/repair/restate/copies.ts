@@ -7,6 +7,7 @@ import { fMajority, membersOf } from '../../../core/restate/loglets.ts';
 import {
   type Chains,
   type Loglet,
+  lastReplicated,
   type Replication,
   type Segment,
   toServerId,
@@ -31,7 +32,7 @@ export type CopiesResult = Frozen<z.infer<typeof copiesResultSchema>>;
 /** Compares the working copies of a partition and of its log with those that they should have. */
 export function copiesOf(state: CopiesState, partition: number, replication: Replication): CopiesResult {
   const { chains, nodes } = state;
-  const last = (chains.logs.get(partition) ?? []).findLast(isReplicated);
+  const last = lastReplicated(chains.logs.get(partition) ?? []);
   const nodeset = (last?.nodeset ?? []).filter((id) => isStoring(state, id));
   const holders = listWorkingReplicas(state, partition);
   const problems = listOf(
@@ -40,13 +41,8 @@ export function copiesOf(state: CopiesState, partition: number, replication: Rep
     !canExtend(replication, holders, nodes) &&
       `Too few working nodes have its state: ${holders.map(toServerId).join(', ') || 'none'}.`,
   );
-  return {
-    partition,
-    copies: holders.length,
-    nodeset: nodeset.map(toServerId),
-    isWhole: problems.length === 0,
-    problems,
-  };
+  const isWhole = problems.length === 0;
+  return { partition, copies: holders.length, nodeset: nodeset.map(toServerId), isWhole, problems };
 }
 
 export function listWorkingReplicas(

@@ -10,6 +10,7 @@ import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts'
 import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
 import { patchRegister } from '../../../engines/restate/registers/patch.ts';
 import type { RestateApplying } from '../../../plans/flow.ts';
+import { findLocation, nodeStep, stopNodeStep } from '../../../plans/nodeSteps.ts';
 import type { Step } from '../../../plans/steps.ts';
 import { names } from '../../../plans/text.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
@@ -68,28 +69,13 @@ export function removeStep(node: NamedNode): Step<RepairInput> {
 }
 
 export function stopStep(node: NodeProcess): Step<RepairInput> {
-  return {
-    name: `stop ${node.name}`,
-    describe: `Stop ${node.name}, if it is running.`,
-    run: (input) => input.deps.processControl.stop(findLocation(input, node), 'in order'),
-  };
+  return stopNodeStep(node, `Stop ${node.name}, if it is running.`, 'in order');
 }
 
 export function setPartitionsAsideStep(node: NodeProcess): Step<RepairInput> {
-  return {
-    name: `set aside the partitions of ${node.name}`,
-    describe: `Move the partition store of ${node.name} aside, without deleting it. The node rebuilds it from snapshots and logs.`,
-    run: (input) =>
-      input.deps.processControl.setPartitionsAside(findLocation(input, node), input.journal.runId),
-  };
-}
-
-export function setDataAsideStep(node: NodeProcess): Step<RepairInput> {
-  return {
-    name: `set aside the data of ${node.name}`,
-    describe: `Move all data of ${node.name} aside, without deleting it. Restate refuses a directory that belongs to another node id.`,
-    run: (input) => input.deps.processControl.setDataAside(findLocation(input, node), input.journal.runId),
-  };
+  const name = `set aside the partitions of ${node.name}`;
+  const describe = `Move the partition store of ${node.name} aside, without deleting it. The node rebuilds it from snapshots and logs.`;
+  return nodeStep(node, name, describe, (control, place, runId) => control.setPartitionsAside(place, runId));
 }
 
 export function startStep(node: NodeProcess): Step<RepairInput> {
@@ -97,7 +83,7 @@ export function startStep(node: NodeProcess): Step<RepairInput> {
     name: `start ${node.name}`,
     describe: `Start ${node.name}, and wait until it has joined the cluster.`,
     run: async (input) => {
-      const place = findLocation(input, node);
+      const place = findLocation(input.deps.processControl, node);
       await input.deps.processControl.start(place);
       if ((await awaitNodesJoined(input, [place], () => true)).length === 0) return;
       throw new DrError('E_UNREACHABLE', {
@@ -115,7 +101,8 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
     run: async (input) => {
       if (!(await staysOutsideStore(input, node))) return;
       await stopStep(node).run(input);
-      await input.deps.processControl.setMetadataAside(findLocation(input, node), input.journal.runId);
+      const { processControl } = input.deps;
+      await processControl.setMetadataAside(findLocation(processControl, node), input.journal.runId);
       await startStep(node).run(input);
       if (!(await staysOutsideStore(input, node))) return;
       throw new DrError('E_UNREACHABLE', {
@@ -153,11 +140,6 @@ async function assertStillLost(input: RepairInput, named: readonly NamedNode[]):
 function changeNodes(input: RepairInput, nodes: readonly NamedNode[], change: NodeChange): Promise<void> {
   const changes = new Map(nodes.map(({ id }) => [toNodeId(id), change]));
   return patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes));
-}
-
-/** The plan has the node's current address, which the configuration may not have. */
-function findLocation({ deps }: RepairInput, { name, address }: NodeProcess): NodeLocation {
-  return { ...deps.processControl.locations.find((place) => place.name === name), name, address };
 }
 
 export function outOfDate(reason: string): DrError {

@@ -9,6 +9,7 @@ import { type SignOfLife, showsParticipation } from '../../../core/restate/signs
 import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
 import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/values.ts';
 import type { StalledReplica } from '../../../core/restate/workingCopies.ts';
+import { listOf } from '../../../core/text.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
 import { detectStoreKind, type RestateContext } from '../../../engines/restate/observe/observe.ts';
@@ -131,10 +132,7 @@ async function findTrimPoints(
   const answers = await Promise.all(
     [...addresses.values()].map((address) => ignorePortError(() => cluster.copies(address, logletIds))),
   );
-  return findLastTrimmed(
-    chains,
-    answers.flatMap((copies) => copies ?? []),
-  );
+  return findLastTrimmed(chains, listOf(...answers).flat());
 }
 
 function storeUnavailable(detail: string): DrError {

@@ -77,11 +77,8 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
   const needsCopies = changesSettings || isShort || movesCopies || lacksSnapshots;
   const isDone = !needsCopies && lost.length + readmit.length + restart.length === 0;
   const holders = listFutureHolders(state, changes);
-  const fits = canExtend(
-    replication,
-    holders.map(({ id }) => id),
-    holders,
-  );
+  const holderIds = holders.map(({ id }) => id);
+  const fits = canExtend(replication, holderIds, holders);
   const onlyRestarts =
     readmit.length + restart.length > 0 && !movesCopies && request.replication === undefined;
   const onlyRemoves =

@@ -4,7 +4,7 @@ import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.
 import { listLoglets, type Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { logsText } from '../../../core/logNames.ts';
-import { type Cut, findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
+import { findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
 import { backupData } from '../../../engines/native/backupData.ts';
 import { type Cluster, logContext, requireRegister } from '../../../engines/native/cluster.ts';
 import { assertCurrent } from '../../../engines/native/currentRegister.ts';
@@ -188,14 +188,6 @@ function notHeld(logId: LogId, problem = 'Its entries are not in the repository.
   });
 }
 
-interface Barrier {
-  readonly cut: Cut;
-  /** The time from the first pause request until the last sequencer resumed. */
-  readonly pauseMs: number;
-  /** The loglets that had no sequencer that could be paused. */
-  readonly refused: ReadonlySet<LogletId>;
-}
-
 /** Long enough for a busy cluster, but short enough that no client considers a paused sequencer dead. */
 const LONGEST_PAUSE_MS = 1_500;
 
@@ -210,10 +202,7 @@ const LONGEST_PAUSE_MS = 1_500;
  * `refused` holds the loglets that refused to pause in the previous attempt. Their logs are reconfigured first, as they
  * would be on their next append.
  */
-export async function pauseLogs(
-  cluster: Cluster,
-  refused: ReadonlySet<LogletId> = new Set(),
-): Promise<Barrier> {
+export async function pauseLogs(cluster: Cluster, refused: ReadonlySet<LogletId> = new Set()) {
   const chains = await withSequencers(cluster, refused);
   const { tails, ...barrier } = await pauseAll(cluster, chains.map(lastSegment));
   const after = await observeAfter(cluster, chains);
@@ -255,6 +244,7 @@ async function pauseAll({ clock, logServers, random }: Cluster, loglets: readonl
   const startedAt = clock.now();
   const paused = await askEach((server, own) => server.pause(pauseId, own, LONGEST_PAUSE_MS));
   const resumed = await askEach((server, own) => server.resume(pauseId, own));
+  // The pause lasts from the first request until the last sequencer has resumed.
   const pauseMs = clock.now() - startedAt;
   const lasted = new Set(resumed.filter(({ answer }) => answer.ok).map(idOf));
   const tails = new Map<LogletId, Position>();

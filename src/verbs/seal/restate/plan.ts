@@ -7,6 +7,7 @@ import { logletName } from '../../../core/restate/loglets.ts';
 import {
   type Chains,
   type ClusterNode,
+  type Loglet,
   type Replication,
   type Segment,
   toNodeId,
@@ -51,7 +52,6 @@ export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
 
 /** The result of a step, as stored in the journal. */
 export const endedStepSchema = z.object({ lsn: positionSchema });
-export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
 export interface EndLogState {
   readonly logId: number;

@@ -77,8 +77,12 @@ function restoreSteps(
       installed.from({
         name: 'install the archive',
         describe: `Update the chain by compare-and-set, so that segment ${segments.map(({ index }) => index).join(', ')} of log ${logId} is read from ${repository.url}.`,
-        run: (input) =>
-          install(input, new Map(manifests.map(([{ logletId }, { value }]) => [logletId, value.digest]))),
+        run: async (input) => {
+          const digests = new Map(manifests.map(([{ logletId }, { value }]) => [logletId, value.digest]));
+          const effect = 'The repository is unchanged, and the segments are read as before.';
+          const { version } = await change(input, effect, (held) => withArchives(input.plan, held, digests));
+          return { version };
+        },
       }),
       {
         name: 'read back',
@@ -98,7 +102,7 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
   await change(input, 'No loss was recorded.', (chain) => {
     const last = lastSegment(chain);
     if (last.logletId !== logletId) {
-      const ended = chain.segments.find((segment) => segment.logletId === logletId);
+      const ended = findSegment(chain, logletId);
       if (ended?.end === end) return undefined;
       throw outOfDate(input.plan, `loglet ${logletId} is no longer its last loglet`);
     }
@@ -142,7 +146,7 @@ async function continueLog({ cluster, plan }: RestoreInput, { logletId, end }: R
     suspect: logletId,
     isEndDecided: true,
   });
-  const ended = chain.segments.find((segment) => segment.logletId === logletId);
+  const ended = findSegment(chain, logletId);
   if (ended?.end !== end)
     throw outOfDate(plan, `loglet ${logletId} was ended at ${ended?.end ?? 'another position'}`);
   const { logletId: successor, start } = lastSegment(chain);
@@ -166,15 +170,6 @@ async function writeManifest(
       if (!(await readSound(archive, { logId, logletId, object })))
         throw outOfDate(plan, `a damaged object of segment ${index} has appeared in the repository`);
   return archive.putManifest(logId, segment, { spans: held, objects: used });
-}
-
-async function install(
-  input: RestoreInput,
-  digests: ReadonlyMap<string, string>,
-): Promise<{ version: number }> {
-  const effect = 'The repository is unchanged, and the segments are read as before.';
-  const chain = await change(input, effect, (held) => withArchives(input.plan, held, digests));
-  return { version: chain.version };
 }
 
 /** Returns the chain with the planned archives, or `undefined` if it already has them. */
