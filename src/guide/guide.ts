@@ -93,6 +93,7 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
       return { playbook: id, title, severity, minutes, because };
     });
   const { id, name } = assessment.cluster;
+  const runs = await app.playbookRuns(await app.anyConfig()).list();
   return {
     cluster: { id, name },
     verdict,
@@ -100,17 +101,12 @@ async function guidanceFor({ app, playbooks }: Guide, assessment: Assessment): P
     proposals,
     next: assessment.next?.command ?? null,
     practice: assessment.cluster.engine === 'native' ? 'lost-metastore' : 'restate-lost-metadata',
-    open: await openRuns(app),
+    // Newest first. A failed run can be resumed just like an interrupted one.
+    open: runs
+      .filter(({ state }) => state === 'interrupted' || state === 'killed' || state === 'failed')
+      .map(({ runId, command, startedAt }) => ({ runId, command, startedAt }))
+      .reverse(),
   };
-}
-
-/** Lists the resumable runs, newest first. A failed run can be resumed just like an interrupted one. */
-async function openRuns(app: App) {
-  const runs = await app.playbookRuns(await app.anyConfig()).list();
-  return runs
-    .filter(({ state }) => state === 'interrupted' || state === 'killed' || state === 'failed')
-    .map(({ runId, command, startedAt }) => ({ runId, command, startedAt }))
-    .reverse();
 }
 
 async function askToResume(guide: Guide, { command, startedAt }: Guidance['open'][number]): Promise<boolean> {

@@ -59,9 +59,9 @@ const OPEN: Readonly<Record<PlaybookStory['state'], string>> = {
 };
 
 function decideVerdict({ state, records, playbook }: PlaybookStory, events: readonly TimedEvent[]): string {
-  const stopped = events.find(({ event }) => event.type === 'stopped')?.event;
-  if (state === 'done' && stopped?.type === 'stopped') return `STOPPED. ${stopped.because}`;
   const all = events.map(({ event }) => event);
+  const stopped = all.find((event) => event.type === 'stopped');
+  if (state === 'done' && stopped !== undefined) return `STOPPED. ${stopped.because}`;
   if (state === 'done') return describeEnd(playbook, new Progress(playbook, all));
   const failed = records.findLast((record) => record.type === 'failed');
   return state === 'failed' && failed !== undefined ? `${OPEN[state]} ${failed.message}` : OPEN[state];

@@ -5,8 +5,7 @@ import { durationText, momentText } from '../../core/text.ts';
 import { list, report, section, table } from '../../guide/report.ts';
 import type { App } from '../../verbs/app.ts';
 import { renderPage } from '../html.ts';
-import { type CheckedRecord, checkRecords } from './records.ts';
-import { computeSpread } from './spread.ts';
+import { type CheckedRecord, checkRecords, computeSpread } from './records.ts';
 
 /** `drill verify-records DIR` exits with 4 if a record was changed or removed. */
 export const verifyRecordsCommand: Command<App> = async (app, [directory = '']) => {

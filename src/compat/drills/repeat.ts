@@ -1,8 +1,7 @@
 import { durationText } from '../../core/text.ts';
 import type { DrillResult } from '../../lab/drill/result.ts';
 import { type Captured, capture, type Wrapper } from '../wrapper.ts';
-import { completeRecord } from './records.ts';
-import { computeSpread } from './spread.ts';
+import { completeRecord, computeSpread } from './records.ts';
 
 type Run = Captured<DrillResult & { readonly record?: string }>;
 

@@ -5,10 +5,11 @@ import { type Entry, lastSegment } from '../../core/chain.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import type { LogletState } from '../../core/logletState.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { openStoreReadOnly, owner, type StoreReader } from '../../log/server/lmdb/open.ts';
+import { openStoreReadOnly, owner } from '../../log/server/lmdb/open.ts';
 import { exists } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
 import { freePorts } from '../../system/network.ts';
@@ -45,8 +46,11 @@ async function oldestEntries(dataDir: string, logId: LogId, count: number): Prom
   const store = await openStoreReadOnly(dataDir, owner);
   try {
     const found: Entry[] = [];
-    for (const { from, to, logletId } of await copiesIn(store, logId)) {
-      const answer = await store.read({ logletId, from, to, uncommitted: true });
+    const copies: LogletState[] = [];
+    for await (const item of store.inventory({ logId })) if (item.item === 'loglet') copies.push(item.state);
+    copies.sort((a, b) => (a.firstHeld < b.firstHeld ? -1 : 1));
+    for (const { firstHeld: from, localTail: to, descriptor } of copies) {
+      const answer = await store.read({ logletId: descriptor.logletId, from, to, uncommitted: true });
       if (answer.ok) found.push(...answer.value.entries.filter(({ payload }) => payload.length > 0));
       if (found.length >= count) break;
     }
@@ -55,16 +59,6 @@ async function oldestEntries(dataDir: string, logId: LogId, count: number): Prom
   } finally {
     await store.close();
   }
-}
-
-async function copiesIn(store: StoreReader, logId: LogId) {
-  const copies = [];
-  for await (const item of store.inventory({ logId })) {
-    if (item.item !== 'loglet') continue;
-    const { descriptor, firstHeld, localTail } = item.state;
-    copies.push({ logletId: descriptor.logletId, from: firstHeld, to: localTail });
-  }
-  return copies.sort((a, b) => (a.from < b.from ? -1 : 1));
 }
 
 /** Damages every occurrence of each payload in the file, because unused pages may still hold older copies of it. */

@@ -60,8 +60,7 @@ async function livingHolder(directory: string, number: number): Promise<Holder |
   try {
     const holder = JSON.parse(await readFile(pathOf(directory, number), 'utf8')) as Partial<Holder>;
     if (holder.process === undefined || holder.runId === undefined) return undefined;
-    const whole: Holder = { runId: holder.runId, process: holder.process };
-    return (await isAlive(whole.process)) ? whole : undefined;
+    return (await isAlive(holder.process)) ? (holder as Holder) : undefined;
   } catch (error) {
     // If the file was removed in the meantime, a higher number exists, and the next check will find it.
     if (errorCode(error) === 'ENOENT' || error instanceof SyntaxError) return undefined;

@@ -12,5 +12,5 @@ export { rebuildLines, resultLines } from './native/text.ts';
 export { checkInvocations } from './restate/application.ts';
 export { describeApplication, needsAttention } from './restate/applicationText.ts';
 export { rebuildRegisters } from './restate/command.ts';
-export { planNewEtcd } from './restate/etcdPlan.ts';
 export { checkMessages, listFillersAndProbes } from './restate/messages.ts';
+export { planNewEtcd } from './restate/plan.ts';

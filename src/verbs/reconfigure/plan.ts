@@ -10,7 +10,7 @@ import {
   serverIdSchema,
   versionSchema,
 } from '../../core/codec/common.ts';
-import { type NodesetMember, sameDurability } from '../../core/durability.ts';
+import { sameDurability } from '../../core/durability.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { isHosted } from '../../core/logletKinds.ts';
 import { byName } from '../../core/logNames.ts';
@@ -144,15 +144,13 @@ export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResul
     : `${first}\nATTENTION: another client reconfigured the log first, and its loglet differs from the one that you requested.`;
 }
 
-/** Sorts a nodeset, so that the same servers always print as the same line. */
-function inOrder(nodeset: readonly NodesetMember[]): NodesetMember[] {
-  return [...nodeset].sort((a, b) => byName(a.serverId, b.serverId));
-}
-
 /** One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line. */
 export function reconfigureSummary({ decision, successor, last, problems }: ReconfigurePlan): string {
-  if (decision === 'apply' && successor !== undefined)
-    return `a new last loglet on ${placementText({ ...successor, nodeset: inOrder(successor.nodeset) })}.`;
+  if (decision === 'apply' && successor !== undefined) {
+    // Sorted, so that the same servers always print as the same line.
+    const nodeset = successor.nodeset.toSorted((a, b) => byName(a.serverId, b.serverId));
+    return `a new last loglet on ${placementText({ ...successor, nodeset })}.`;
+  }
   return last.sealable
     ? `NOT CHANGED. ${problems.join(' ')}`
     : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;

@@ -20,11 +20,17 @@ import { logsText } from '../../core/logNames.ts';
 import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/membership.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { uncovered } from '../../core/reconstruct/segments.ts';
-import { copiesOf, membersOf, ownPart, type Stripe, storedStripes } from '../../core/stripes.ts';
+import {
+  copiesOf,
+  membersOf,
+  ownPart,
+  type Stripe,
+  separateStripes,
+  storedStripes,
+} from '../../core/stripes.ts';
 import { listOf } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { anyOfText, ranges } from '../../plans/text.ts';
-import { describeStripesWithoutSpare } from './stripes.ts';
 
 /** `retire SERVER`: takes a server out of service, so that later verdicts stay provable. */
 export const retirePlanSchema = z.strictObject({
@@ -291,4 +297,34 @@ function notices(
           `Positions ${ranges(onlyHere)} of log ${logId} are not on any other reachable server: ${helps}`,
       ),
   );
+}
+
+/**
+ * Warns of segments that would permanently lose a copy of a stripe. A server holds at most one stripe of a segment, so
+ * only a server that holds none of them can take over.
+ */
+function describeStripesWithoutSpare(
+  { servers, registers }: Observation,
+  server: ServerId,
+): string | undefined {
+  const others = servers.flatMap(({ serverId, kind, answer }) =>
+    serverId !== server && kind === undefined && answer.kind === 'answered' && !answer.status.retired
+      ? answer.status.storeId
+      : [],
+  );
+  const lacksSpare = ({ nodeset, copies = [] }: Segment): boolean => {
+    const holders = [...nodeset, ...copies];
+    const own = holders.find(({ serverId }) => serverId === server);
+    if (own === undefined || separateStripes(nodeset) === undefined) return false;
+    const isReplaced = copies.some((copy) => copy !== own && copy.stripe === own.stripe);
+    return !isReplaced && others.every((store) => holders.some(({ storeId }) => storeId === store));
+  };
+  const [first, ...rest] = registers.flatMap(({ logId, chain }) =>
+    chain.segments
+      .filter((segment) => (segment.end ?? 0n) > chain.trimPoint && lacksSpare(segment))
+      .map(({ index }) => `segment ${index} of log ${logId}`),
+  );
+  if (first === undefined) return undefined;
+  const more = rest.length > 0 ? ` and of ${rest.length} more` : '';
+  return `${server} holds a stripe of ${first}${more}. Every other reachable server already holds a stripe, so none can take over that copy. To keep the number of copies, first add a server and run \`vlog-dr repair --replace ${server} --apply\`.`;
 }

@@ -115,13 +115,13 @@ async function verifyLog(request: LogRequest) {
   const last = lastReplicated(segments);
   if (request.probe && last !== undefined)
     await orProblem('no new segment', `Cannot add a new segment to log ${id}`, () =>
-      extendLike(cluster, { logId: id, last, nodes: answering(nodes) }),
+      extendLike(cluster, {
+        logId: id,
+        last,
+        nodes: nodes.filter(({ address }) => address !== undefined).map(({ node }) => node),
+      }),
     );
   return { segments: checked, problems };
-}
-
-function answering(nodes: readonly LocatedNode[]): ClusterNode[] {
-  return nodes.filter(({ address }) => address !== undefined).map(({ node }) => node);
 }
 
 function findProblems({ missing, thin, silent }: RecordCheck, logletId: string): VerifyProblem[] {

@@ -3,9 +3,8 @@ import { durationText, inflect, momentText } from '../../../core/text.ts';
 import { intervals, names, versionsText } from '../../../plans/text.ts';
 import { logPicture, takingText } from '../logText.ts';
 import type { AssessedLog, Assessment } from '../result.ts';
-import { chainFigure } from './chain.ts';
+import { chainFigure, overviewFigure } from './figures.ts';
 import { html, inline, Markup, type Tone } from './markup.ts';
-import { overviewFigure } from './overview.ts';
 import { STYLE } from './style.ts';
 
 type Cell = string | Markup;

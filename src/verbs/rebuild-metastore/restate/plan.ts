@@ -1,7 +1,7 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent, planConsents } from '../../../core/consent.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
+import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { compareWithBackups } from '../../../core/restate/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/giveUp.ts';
 import { findHeldLogs } from '../../../core/restate/inspection.ts';
@@ -12,9 +12,15 @@ import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
+import type { EtcdRemains } from '../../../engines/metastore/survivors.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { problemsOfMaking } from '../../../plans/newMetaStore/plan.ts';
+import {
+  describeMember,
+  describeSurvivor,
+  placeMembers,
+  problemsOfMaking,
+} from '../../../plans/newMetaStore/plan.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
@@ -238,4 +244,28 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
       hasConsent(plan.given, 'old-metastore-destroyed') &&
       'The unreachable nodes never return with their copy of the old store: you move it aside before starting them.',
   );
+}
+
+/**
+ * Plans how to create an etcd with a majority from the remains of the old one. Returns `undefined` if the etcd already
+ * has a majority and no member needs to be added.
+ */
+export function planNewEtcd(
+  remains: EtcdRemains,
+  { growTo, token }: { readonly growTo: number; readonly token: string },
+): NewEtcd | undefined {
+  const { members, serving, survivors, chosen } = remains;
+  const start = serving.length > 0 ? 'running' : chosen === undefined ? 'empty' : 'survivor';
+  const placement = placeMembers({ engine: 'etcd', members, serving, chosen, growTo }, start);
+  if (start === 'running' && placement.additions.length === 0) return undefined;
+  return {
+    start,
+    token,
+    growTo,
+    members: members.map((member) => describeMember(member, serving)),
+    survivors: survivors.map((one) =>
+      describeSurvivor(one, listVersions(one.contents?.registers ?? new Map()), one === chosen),
+    ),
+    ...placement,
+  };
 }

@@ -15,9 +15,8 @@ import type { Journal } from '../../../plans/runs/journal.ts';
 import type { StepResult } from '../../../plans/steps.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { RegistersConsent } from './consent.ts';
-import { planNewEtcd } from './etcdPlan.ts';
 import { observeForRebuild } from './observe.ts';
-import { draftRegisters } from './plan.ts';
+import { draftRegisters, planNewEtcd } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**

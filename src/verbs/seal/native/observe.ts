@@ -26,7 +26,8 @@ interface SealRequest {
  * caches.
  */
 export async function observeSeal(cluster: Cluster, request: SealRequest): Promise<SealState> {
-  const metaStore = await provenWritable(cluster, request.logId);
+  const failure = await attempt(() => cluster.metaStore.proveWritable(request.logId));
+  const metaStore = isPortError(failure) ? { writable: false, detail: failure.message } : { writable: true };
   const found = await chainFor(cluster, request, metaStore.writable);
   const target = await findTarget(cluster, request, found.chain);
   const backedUp = await readBackedUpEnd(cluster, request.logId, target.segment.logletId);
@@ -45,11 +46,6 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
     candidates.filter(({ storeId }) => !found.chain.retired.includes(storeId)),
   );
   return { ...found, ...target, metaStore, members, canGoOn, backedUp };
-}
-
-async function provenWritable(cluster: Cluster, logId: LogId): Promise<SealState['metaStore']> {
-  const failure = await attempt(() => cluster.metaStore.proveWritable(logId));
-  return isPortError(failure) ? { writable: false, detail: failure.message } : { writable: true };
 }
 
 async function chainFor(
