@@ -42,3 +42,9 @@ export function omitUndefined<const T extends object>(
 ): { [K in keyof T]?: Exclude<T[K], undefined> } {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as object;
 }
+
+/** Splits a list into consecutive groups of at most `size` items. */
+export function chunked<T>(all: readonly T[], size: number): T[][] {
+  const length = Math.ceil(all.length / size);
+  return Array.from({ length }, (_, index) => all.slice(index * size, (index + 1) * size));
+}

@@ -190,3 +190,17 @@ export function reasonOf(error: unknown): string {
 export function assertNever(value: never): never {
   throw new Error(`unreachable: ${JSON.stringify(value)}`);
 }
+
+/** Runs a synchronous look-up, and returns `undefined` if the record is damaged. */
+export function ignoreCorruption<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    return orDamaged(error);
+  }
+}
+
+/** A `catch` handler that treats a damaged value as absent and rethrows any other error. */
+export function orDamaged(error: unknown): undefined {
+  if (!isPortError(error, 'corrupt')) throw error;
+}

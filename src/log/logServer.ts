@@ -1,5 +1,4 @@
 import type { z } from 'zod';
-import type { Span } from '../core/archive.ts';
 import type { Entry } from '../core/chain.ts';
 import type { Frozen } from '../core/codec/common.ts';
 import type { Descriptor } from '../core/descriptor.ts';
@@ -9,6 +8,8 @@ import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../core/lo
 import type {
   appendOutcomeSchema,
   inventoryItemSchema,
+  inventoryQuerySchema,
+  JsonBody,
   JsonReply,
   pausedLogletSchema,
   refusalSchema,
@@ -30,6 +31,8 @@ export type Answer<T> =
  * detected.
  */
 export type InventoryItem = Frozen<z.infer<typeof inventoryItemSchema>>;
+export type InventoryQuery = Frozen<z.infer<typeof inventoryQuerySchema>>;
+
 /** The outcome for one loglet of a batched `seal`. */
 export type SealedLoglet = Frozen<z.infer<typeof sealedLogletSchema>>;
 /** The outcome for one loglet of a batched `pause` or `resume`. */
@@ -91,7 +94,7 @@ export interface LogServer {
    * Streams everything that the store knows except the entries, for all logs or for one. With `checkMs`, the store
    * spends that long verifying the checksums of its entries, and reports how far it got in each loglet.
    */
-  inventory(query?: { readonly logId?: LogId; readonly checkMs?: number }): AsyncIterable<InventoryItem>;
+  inventory(query?: InventoryQuery): AsyncIterable<InventoryItem>;
 
   /**
    * Writes the descriptor. The call is refused if this store is not in the nodeset, or holds a different descriptor for
@@ -111,13 +114,7 @@ export interface LogServer {
    */
   provisionCopy(
     generation: Generation,
-    copy: {
-      readonly descriptor: Descriptor;
-      readonly close: CloseRecord;
-      readonly from: Position;
-      readonly lost?: readonly Span[];
-      readonly stripe?: number;
-    },
+    copy: Omit<Frozen<JsonBody<'provisionCopy'>>, 'generation'>,
   ): Promise<Answer<LogletState>>;
 
   /** Allows the loglet to accept `store` calls on this server. */
@@ -184,11 +181,7 @@ export interface LogServer {
    * Returns a digest of the entries starting at `from`. Copies with the same entries return the same digest. The call
    * is refused whenever `read` with `uncommitted` would be, and if any of the entries is damaged.
    */
-  digest(request: {
-    readonly logletId: LogletId;
-    readonly from: Position;
-    readonly to: Position;
-  }): Promise<Answer<EntriesDigest>>;
+  digest(request: JsonBody<'digest'>): Promise<Answer<EntriesDigest>>;
 
   /**
    * Appends through the loglet's sequencer. It is not idempotent: after `outcomeUnknown`, the entries may or may not be

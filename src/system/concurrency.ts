@@ -90,3 +90,10 @@ export async function* mapAhead<T, R>(
   }
   for (let result = started.shift(); result !== undefined; result = started.shift()) yield await result;
 }
+
+/** `Array.fromAsync`, which Node 20 lacks. */
+export async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}

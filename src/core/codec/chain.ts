@@ -189,6 +189,12 @@ export function decodeJson<T>(schema: z.ZodType<T>, text: string, knownVersion =
     : { ok: false, problem: firstProblem(parsed.error) };
 }
 
+/** Like `decodeJson`, but returns `undefined` in place of the problem. */
+export function parseJson<T>(schema: z.ZodType<T>, text: string): T | undefined {
+  const decoded = decodeJson(schema, text);
+  return decoded.ok ? decoded.value : undefined;
+}
+
 /** `metastore.json`: which cluster a directory of registers belongs to. */
 export const metaStoreIdentitySchema = z.strictObject({
   schemaVersion: z.literal(1),

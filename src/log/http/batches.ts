@@ -1,4 +1,5 @@
 import { NotOffered } from '../../core/errors.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 
 /** Describes how calls of one kind are batched into requests. */
 interface Sharing<Item, Result> {
@@ -147,6 +148,32 @@ export class Batcher<Item, Result> {
   }
 }
 
+/** The concurrency with which the calls of one batch are sent if they cannot share a request. */
+const SEPARATE_AT_A_TIME = 16;
+
+/**
+ * Batches calls that each have their own outcome. `sendAll` gets several items. If it returns `undefined`, which
+ * it may do only if its request had no effect, they are sent separately.
+ */
+export function mergeCalls<Item, Result>(calls: {
+  readonly weigh: (item: Item) => number;
+  readonly sendOne: (item: Item) => Promise<Result>;
+  readonly sendAll: (items: readonly Item[]) => Promise<Result[] | undefined>;
+}): (item: Item) => Promise<Result> {
+  const send = async (items: readonly Item[]): Promise<PromiseSettledResult<Result>[]> => {
+    const results = items.length > 1 ? await calls.sendAll(items) : undefined;
+    if (results !== undefined) return results.map((value) => ({ status: 'fulfilled', value }));
+    const settle = (item: Item) => Promise.allSettled([calls.sendOne(item)]);
+    return (await TaskPool.each(items, SEPARATE_AT_A_TIME, settle)).flat();
+  };
+  const batcher = new Batcher({ send, weigh: calls.weigh, lingers: true });
+  return async (item) => {
+    const result = await batcher.ask(item);
+    if (result.status === 'rejected') throw result.reason;
+    return result.value;
+  };
+}
+
 /** After this long, a refused call is tried again, because the server may have been upgraded in the meantime. */
 const RETRY_REFUSED_MS = 60_000;
 
@@ -162,15 +189,15 @@ export class OptionalCall {
     this.#refusedAt = performance.now();
   }
 
-  /** Runs `call`, or `fallback` if the server does not offer it. A server that throws `NotOffered` has done nothing. */
-  async use<T>(call: () => Promise<T>, fallback: () => Promise<T>): Promise<T> {
-    if (!this.isOffered) return await fallback();
+  /** Runs `call`, or returns `undefined` if the server does not offer it. A server that throws `NotOffered` has done nothing. */
+  async use<T>(call: () => Promise<T>): Promise<T | undefined> {
+    if (!this.isOffered) return undefined;
     try {
       return await call();
     } catch (error) {
       if (!(error instanceof NotOffered)) throw error;
       this.refused();
-      return await fallback();
+      return undefined;
     }
   }
 }

@@ -3,6 +3,7 @@ import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { logletStateSchema, serverStatusSchema } from '../../core/codec/shapes.ts';
+import { chunked, omitUndefined } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { NotOffered } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
@@ -13,12 +14,13 @@ import type {
   Answer,
   AppendOutcome,
   InventoryItem,
+  InventoryQuery,
   LogServer,
   PausedLoglet,
   SealedLoglet,
   StripePart,
 } from '../logServer.ts';
-import { decodeFrame, encodeFrame, FRAME_TYPE } from '../wire/frames.ts';
+import { decodeFrame, encodeFrame, FRAME_TYPE, type Frame } from '../wire/frames.ts';
 import {
   appendOutcomeSchema,
   BATCH_CALLS,
@@ -28,7 +30,7 @@ import {
   localTailSchema,
   tailSchema,
 } from '../wire/logServer.ts';
-import { BatchedCalls } from './batchedCalls.ts';
+import { type BatchedCall, batchCalls } from './batchedCalls.ts';
 import { Batcher } from './batches.ts';
 import type { Call } from './connection.ts';
 import { Inventories } from './inventories.ts';
@@ -83,23 +85,16 @@ export class HttpLogServer implements LogServer {
     weigh: (logletIds) => logletIds.length / LOGLETS_PER_CALL,
     lingers: true,
   });
-  readonly #batches: ReadonlyMap<JsonCall, BatchedCalls>;
+  readonly #batches: ReadonlyMap<JsonCall, BatchedCall>;
   /** One batcher per loglet, because each loglet has its own sequencer. */
   readonly #appends = new Map<LogletId, Batcher<readonly Uint8Array[], AppendOutcome>>();
 
   constructor(options: HttpLogServerOptions) {
-    const {
-      serverId,
-      requestTimeoutMs = 5_000,
-      appendTimeoutMs,
-      waitOnce,
-      descriptors,
-      ...transport
-    } = options;
+    const { serverId, requestTimeoutMs = 5_000, appendTimeoutMs, waitOnce, descriptors } = options;
     this.serverId = serverId;
     this.#appendTimeoutMs = appendTimeoutMs ?? Math.max(15_000, requestTimeoutMs);
     this.#transport = new Transport({
-      ...transport,
+      ...options,
       requestTimeoutMs,
       ...(waitOnce === true && { probePath: '/v1/status' }),
     });
@@ -108,7 +103,7 @@ export class HttpLogServer implements LogServer {
     this.#batches = new Map(
       BATCH_CALLS.map((name) => {
         const batch = { subject: `${serverId} ${name}`, path: `/v1/batch/${name}`, changes: true };
-        return [name, new BatchedCalls({ batch, send, broken })];
+        return [name, batchCalls({ batch, send, broken })];
       }),
     );
   }
@@ -138,7 +133,7 @@ export class HttpLogServer implements LogServer {
     return this.#json('retire', { generation, storeId, ...(pledged !== undefined && { pledged }) });
   }
 
-  inventory(query: Parameters<LogServer['inventory']>[0] = {}): AsyncIterable<InventoryItem> {
+  inventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem> {
     return this.#inventories.read(query);
   }
 
@@ -168,7 +163,7 @@ export class HttpLogServer implements LogServer {
     entries: readonly Entry[],
   ): Promise<Answer<LogletState>> {
     const { number, recoveryId } = generation;
-    const call = this.#framed(`repair?generation=${number}&recoveryId=${recoveryId}`, logletId, 0n, entries);
+    const call = this.#framed('repair', logletId, { mark: 0n, entries }, { generation: number, recoveryId });
     return decodeAnswer(call, logletStateSchema, await this.#transport.ask(call));
   }
 
@@ -185,12 +180,8 @@ export class HttpLogServer implements LogServer {
   }
 
   async store(request: Parameters<LogServer['store']>[0]): ReturnType<LogServer['store']> {
-    const call = this.#framed(
-      `store${stripeQuery('?', request.stripe)}`,
-      request.logletId,
-      request.knownCommitted,
-      request.entries,
-    );
+    const { logletId, entries, knownCommitted: mark, stripe } = request;
+    const call = this.#framed('store', logletId, { mark, entries }, { stripe });
     return decodeAnswer(call, localTailSchema, await this.#transport.ask(call));
   }
 
@@ -205,11 +196,9 @@ export class HttpLogServer implements LogServer {
   }
 
   async #read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
-    const { logletId, from, to, maxBytes, uncommitted, givenUp } = request;
-    const limit = maxBytes === undefined ? '' : `&maxBytes=${maxBytes}`;
-    const behind = givenUp === true ? '&givenUp=true' : '';
-    const asked = `from=${from}&to=${to}${limit}&uncommitted=${uncommitted === true}${behind}${stripeQuery('&', request.stripe)}`;
-    const call = this.#reading('read', `/v1/loglets/${logletId}/entries?${asked}`);
+    const { logletId, from, to, maxBytes, uncommitted = false, givenUp, stripe } = request;
+    const query = { from, to, maxBytes, uncommitted, givenUp: givenUp || undefined, stripe };
+    const call = this.#reading('read', logletPath(logletId, 'entries', query));
     const reply = await this.#transport.ask(call);
     if (reply.status === 409) return decodeAnswer(call, z.never(), reply);
     const { mark, entries } = decodeFrame(reply.body);
@@ -225,8 +214,7 @@ export class HttpLogServer implements LogServer {
 
   /** Queued appends to the same loglet share one request and its outcome. */
   append(logletId: LogletId, payloads: readonly Uint8Array[], part?: StripePart): Promise<AppendOutcome> {
-    if (part !== undefined)
-      return this.#append(logletId, payloads, `?stripe=${part.stripe}&from=${part.from}&count=${part.count}`);
+    if (part !== undefined) return this.#append(logletId, payloads, part);
     let appends = this.#appends.get(logletId);
     if (appends === undefined) {
       appends = new Batcher({ send: (batch) => this.#appendAll(logletId, batch), weigh });
@@ -249,17 +237,15 @@ export class HttpLogServer implements LogServer {
     });
   }
 
-  async #append(logletId: LogletId, payloads: readonly Uint8Array[], query = ''): Promise<AppendOutcome> {
-    const entries = payloads.map((payload, at) => ({
-      position: BigInt(at),
-      payload,
-      crc: crc32c(payload),
-    }));
+  async #append(
+    logletId: LogletId,
+    payloads: readonly Uint8Array[],
+    part?: StripePart,
+  ): Promise<AppendOutcome> {
+    const entries = payloads.map((payload, at) => ({ position: BigInt(at), payload, crc: crc32c(payload) }));
+    const framed = this.#framed('append', logletId, { mark: 0n, entries }, part);
     // Wait longer than the sequencer waits for a quorum, because its response is more informative than a timeout here.
-    const call = {
-      ...this.#framed(`append${query}`, logletId, 0n, entries),
-      timeoutMs: this.#appendTimeoutMs,
-    };
+    const call = { ...framed, timeoutMs: this.#appendTimeoutMs };
     return decode(call, appendOutcomeSchema, await this.#transport.ask(call));
   }
 
@@ -268,10 +254,7 @@ export class HttpLogServer implements LogServer {
   }
 
   async acknowledgedTail(logletId: LogletId, stripe?: number): Promise<Answer<{ readonly tail: Position }>> {
-    const call = this.#reading(
-      'acknowledged tail',
-      `/v1/loglets/${logletId}/acknowledged-tail${stripeQuery('?', stripe)}`,
-    );
+    const call = this.#reading('acknowledged tail', logletPath(logletId, 'acknowledged-tail', { stripe }));
     return decodeAnswer(call, tailSchema, await this.#transport.ask(call));
   }
 
@@ -308,7 +291,7 @@ export class HttpLogServer implements LogServer {
   async #json<Name extends JsonCall>(name: Name, body: object): Promise<Answer<JsonReply<Name>>> {
     const subject = `${this.serverId} ${name}`;
     const call = { subject, path: `/v1/${name}`, body: toJson(body), changes: !READS.has(name) };
-    const reply = await (this.#batches.get(name)?.ask(call, call.body) ?? this.#transport.ask(call));
+    const reply = await (this.#batches.get(name)?.({ call, json: call.body }) ?? this.#transport.ask(call));
     return answerAlike(call, replySchema(name), assertAnswered(call, reply));
   }
 
@@ -318,8 +301,7 @@ export class HttpLogServer implements LogServer {
     ask: (some: LogletId[]) => Promise<Answer<{ loglets: PerLoglet<Value>[] }>>,
   ): Promise<PerLoglet<Value>[]> {
     const answered: PerLoglet<Value>[] = [];
-    for (let at = 0; at < logletIds.length; at += LOGLETS_PER_CALL) {
-      const some = logletIds.slice(at, at + LOGLETS_PER_CALL);
+    for (const some of chunked(logletIds, LOGLETS_PER_CALL)) {
       const answer = await ask(some);
       if (answer.ok) answered.push(...answer.value.loglets);
       else answered.push(...some.map((logletId) => ({ logletId, answer })));
@@ -331,19 +313,21 @@ export class HttpLogServer implements LogServer {
     return { subject: `${this.serverId} ${what}`, path };
   }
 
-  #framed(what: string, logletId: LogletId, mark: Position, entries: readonly Entry[]): Call {
+  #framed(what: string, logletId: LogletId, frame: Frame, query: object = {}): Call {
     return {
-      subject: `${this.serverId} ${what.split('?')[0]}`,
-      path: `/v1/loglets/${logletId}/${what}`,
-      body: encodeFrame({ mark, entries }),
+      subject: `${this.serverId} ${what}`,
+      path: logletPath(logletId, what, query),
+      body: encodeFrame(frame),
       contentType: FRAME_TYPE,
       changes: true,
     };
   }
 }
 
-function stripeQuery(separator: '?' | '&', stripe: number | undefined): string {
-  return stripe === undefined ? '' : `${separator}stripe=${stripe}`;
+/** Parameters that are `undefined` are left out, because a server of an earlier release rejects unknown ones. */
+function logletPath(logletId: LogletId, call: string, query: object): string {
+  const parameters = new URLSearchParams(omitUndefined(query) as Record<string, string>);
+  return `/v1/loglets/${logletId}/${call}${parameters.size > 0 ? `?${parameters}` : ''}`;
 }
 
 /** A server's answer for one loglet, in a call that covers many. */

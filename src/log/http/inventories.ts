@@ -3,8 +3,8 @@ import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, isPortError, NotOffered, type PortError } from '../../core/errors.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
-import { TaskPool } from '../../system/concurrency.ts';
-import type { InventoryItem, LogServer } from '../logServer.ts';
+import { TaskPool, toArray } from '../../system/concurrency.ts';
+import type { InventoryItem, InventoryQuery } from '../logServer.ts';
 import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../wire/inventory/decode.ts';
 import {
@@ -17,8 +17,6 @@ import { inventoryItemSchema } from '../wire/logServer.ts';
 import { Batcher, OptionalCall } from './batches.ts';
 import { type Call, splitLines } from './connection.ts';
 import { broken, decodeText, describeError, type Transport } from './transport.ts';
-
-type Query = NonNullable<Parameters<LogServer['inventory']>[0]>;
 
 /** Room for a loglet with the largest descriptor. */
 const LINE_CHARS = 16 * 1024 * 1024;
@@ -47,7 +45,7 @@ export class Inventories {
   }
 
   /** Yields a complete inventory or throws, because an incomplete inventory cannot prove that a loglet is absent. */
-  read(query: Query): AsyncIterable<InventoryItem> {
+  read(query: InventoryQuery): AsyncIterable<InventoryItem> {
     const { logId, checkMs } = query;
     return logId !== undefined && checkMs === undefined ? this.#readLog(logId) : this.#readAlone(query);
   }
@@ -68,15 +66,11 @@ export class Inventories {
       // A damaged record of one log ends the whole response, so the logs are then requested separately.
       else if (inventories.length === 0 && error.failure !== 'corrupt') throw error;
     }
-    const readOne = async (logId: LogId): Promise<InventoryItem[]> => {
-      const items: InventoryItem[] = [];
-      for await (const item of this.#readAlone({ logId })) items.push(item);
-      return items;
-    };
+    const readOne = (logId: LogId) => toArray(this.#readAlone({ logId }));
     return await TaskPool.each(logIds, STREAMS_AT_A_TIME, (logId) => attempt(() => readOne(logId)));
   }
 
-  async *#readAlone(query: Query): AsyncIterable<InventoryItem> {
+  async *#readAlone(query: InventoryQuery): AsyncIterable<InventoryItem> {
     if (!this.#paged.isOffered) return yield* this.#readPlain(query);
     const { logId, checkMs } = query;
     const known: Pages = logId === undefined ? this.#pages : new Map();
@@ -103,7 +97,7 @@ export class Inventories {
   }
 
   /** Reads an inventory from a server of release 3c403f12 or earlier. */
-  #readPlain(query: Query): AsyncIterable<InventoryItem> {
+  #readPlain(query: InventoryQuery): AsyncIterable<InventoryItem> {
     const parameters = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     const path = `/v1/inventory?${parameters.join('&')}`;
     const call = { subject: this.#subject, path, accept: INVENTORY_TYPE };

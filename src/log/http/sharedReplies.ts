@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { leanDescriptorSchema } from '../../core/codec/descriptor.ts';
 import { sharedById } from '../../core/codec/remembered.ts';
 import { logletStateSchema } from '../../core/codec/shapes.ts';
-import { JSON_CALLS, type JsonCall, type JsonReply, sealedLogletSchema } from '../wire/logServer.ts';
+import { JSON_CALLS, type JsonCall, type JsonReply, perLogletSchema } from '../wire/logServer.ts';
 
 /** Enough for the old and the new loglet of every log that a recovery works on at one time. */
 const DESCRIPTORS_REMEMBERED = 1_024;
@@ -15,11 +15,7 @@ const stateSchema = logletStateSchema.extend({
   descriptor: sharedById(leanDescriptorSchema, DESCRIPTORS_REMEMBERED),
 });
 
-const [accepted, refused] = sealedLogletSchema.shape.answer.options;
-const answerSchema = z.discriminatedUnion('ok', [accepted.extend({ value: stateSchema }), refused]);
-const statesSchema = z.strictObject({
-  loglets: z.array(sealedLogletSchema.extend({ answer: answerSchema })),
-});
+const statesSchema = z.strictObject({ loglets: z.array(perLogletSchema(stateSchema)) });
 
 const SHARING: { readonly [Name in JsonCall]?: z.ZodType<JsonReply<Name>> } = {
   provision: stateSchema,

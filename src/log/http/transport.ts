@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { parseJson } from '../../core/codec/chain.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { messageOf, NotOffered, PortError } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
@@ -180,7 +181,7 @@ export function assertAnswered(call: Call, reply: Reply): Reply {
 
 /** Converts an error response into a `PortError`. */
 function refused(call: Call, status: number, text: string): PortError {
-  const reason = explanation(text);
+  const reason = parseJson(errorBodySchema, text)?.error;
   const { subject } = call;
   const message = reason?.message ?? `answered ${status} without an explanation, so it is not a LogServer`;
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });
@@ -201,14 +202,6 @@ function refused(call: Call, status: number, text: string): PortError {
 export function broken(call: Call, problem: string): PortError {
   const failure = call.changes === true ? 'outcomeUnknown' : 'corrupt';
   return new PortError(failure, { subject: call.subject, message: `the answer cannot be read: ${problem}` });
-}
-
-function explanation(text: string): { code: string; message: string } | undefined {
-  try {
-    return errorBodySchema.parse(JSON.parse(text)).error;
-  } catch {
-    return undefined;
-  }
 }
 
 export function decodeAnswer<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {

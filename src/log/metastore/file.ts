@@ -9,7 +9,14 @@ import {
   metaStoreIdentitySchema,
 } from '../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../core/codec/common.ts';
-import { DrError, messageOf, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../core/errors.ts';
+import {
+  DrError,
+  messageOf,
+  NOTHING_WRITTEN,
+  orDamaged,
+  PortError,
+  UnknownVersion,
+} from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import {
   createFile,
@@ -21,7 +28,7 @@ import {
 } from '../../system/durableFile.ts';
 import { roomAt } from '../../system/files.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
-import { holds, indexAfter, orDamaged } from './sameCluster.ts';
+import { holds, indexAfter } from './sameCluster.ts';
 
 /**
  * Stores registers in a local directory, which several processes may share without a lock. Each value is a file,

@@ -21,7 +21,7 @@ import {
 import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { RegisterLimit } from '../../core/registerSize.ts';
-import { BatchedCalls } from '../http/batchedCalls.ts';
+import { type BatchedCall, batchCalls } from '../http/batchedCalls.ts';
 import {
   type Call,
   Connection,
@@ -57,7 +57,7 @@ export class HttpMetaStore implements MetaStore {
 
   async get(logId: LogId): Promise<Chain | undefined> {
     const call = { subject: `get ${logId}`, path: pathOf(logId) };
-    const reply = decodeReply(registerReplySchema, call, await this.#gets.ask(call, toJson({ logId })));
+    const reply = decodeReply(registerReplySchema, call, await this.#gets({ call, json: toJson({ logId }) }));
     return reply.chain ?? undefined;
   }
 
@@ -80,13 +80,13 @@ export class HttpMetaStore implements MetaStore {
     const path = `${pathOf(logId)}/compare-and-set`;
     const call = { subject: `compareAndSet ${logId}`, path, body, changes: true };
     const item = `{"logId":${toJson(logId)},"body":${body}}`;
-    const reply = decodeReply(compareAndSetReplySchema, call, await this.#writes.ask(call, item));
+    const reply = decodeReply(compareAndSetReplySchema, call, await this.#writes({ call, json: item }));
     return reply.outcome === 'conflict' ? { ...reply, current: reply.current ?? undefined } : reply;
   }
 
   async proveWritable(logId: LogId): Promise<void> {
     const call = { subject: `prove writable ${logId}`, path: `${pathOf(logId)}/prove-writable`, body: '{}' };
-    successBody(call, await this.#proofs.ask(call, toJson({ logId })));
+    successBody(call, await this.#proofs({ call, json: toJson({ logId }) }));
   }
 
   history(logId: LogId, after?: ChainIdentity): AsyncIterable<Chain> {
@@ -116,15 +116,11 @@ export class HttpMetaStore implements MetaStore {
     return decodeReply(schema, call, await this.#send(call));
   }
 
-  async #send(call: Call): Promise<Reply> {
-    try {
-      return await this.#connection.ask(call);
-    } catch (error) {
-      throw toFailure(call, error);
-    }
+  #send(call: Call): Promise<Reply> {
+    return this.#connection.ask(call).catch((error: unknown) => Promise.reject(toFailure(call, error)));
   }
 
-  #batched(name: string, { changes }: { readonly changes: boolean }): BatchedCalls {
+  #batched(name: string, { changes }: { readonly changes: boolean }): BatchedCall {
     const batch = { subject: name, path: `/v1/batch/${name}`, changes };
     const send = async (call: Call): Promise<Reply> => {
       const reply = await this.#send(call);
@@ -133,7 +129,7 @@ export class HttpMetaStore implements MetaStore {
         throw new NotOffered({ subject: name, message: 'the server accepts no batches' });
       throw refused(call, reply.status, reply.body.toString());
     };
-    return new BatchedCalls({ batch, send, broken });
+    return batchCalls({ batch, send, broken });
   }
 
   /** Streams chains, and throws unless the server marks the stream as complete. */

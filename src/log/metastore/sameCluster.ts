@@ -1,5 +1,5 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../core/chain.ts';
-import { isPortError, refusal } from '../../core/errors.ts';
+import { orDamaged, refusal } from '../../core/errors.ts';
 import { compareMoments } from '../../core/generation.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import { withMethods } from '../../system/ports.ts';
@@ -66,11 +66,6 @@ export function evidenceOfCluster(clusterId: ClusterId, cache: ChainCache): Chai
       saved.add(chain.logId);
     },
   };
-}
-
-/** A `catch` handler that treats a damaged value as absent and rethrows any other error. */
-export function orDamaged(error: unknown): undefined {
-  if (!isPortError(error, 'corrupt')) throw error;
 }
 
 /** Whether a register holds exactly what is expected; `undefined` stands for an empty one. */

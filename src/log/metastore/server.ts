@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/chain.ts';
-import { compareAndSetRequestSchema } from '../../core/codec/chain.ts';
+import { compareAndSetRequestSchema, type failureReplySchema } from '../../core/codec/chain.ts';
 import { firstProblem, logIdSchema, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
@@ -148,17 +148,10 @@ async function* chainLines(chains: AsyncIterable<Chain>): AsyncGenerator<string>
   }
 }
 
-export interface FailureReply {
-  readonly status: number;
-  readonly body: {
-    readonly error: { readonly failure: string; readonly message: string; readonly code?: string };
-  };
-}
-
 /**
  * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain anything.
  */
-export function failureReply(error: unknown): FailureReply {
+export function failureReply(error: unknown) {
   if (error instanceof UnknownVersion)
     return reply(503, { failure: error.failure, message: error.message, code: 'E_UNKNOWN_VERSION' });
   if (error instanceof PortError)
@@ -174,6 +167,6 @@ export function failureReply(error: unknown): FailureReply {
   });
 }
 
-function reply(status: number, error: FailureReply['body']['error']): FailureReply {
+function reply(status: number, error: z.infer<typeof failureReplySchema>['error']) {
   return { status, body: { error } };
 }

@@ -1,4 +1,5 @@
 import type { Entry } from '../../core/chain.ts';
+import { sumBy } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { PortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
@@ -13,6 +14,9 @@ import {
   type View,
   type Write,
 } from './store.ts';
+
+/** Called after each batch that was committed. */
+export type BatchObserver = (batch: { readonly commands: number; readonly writes: number }) => void;
 
 interface Waiting {
   readonly sizeBytes: number;
@@ -38,15 +42,12 @@ const BATCH_COMMANDS = 1_024;
 export class GroupCommit {
   readonly #store: LogStore;
   readonly #recent: RecentRecords;
-  readonly #observe: (batch: { readonly commands: number; readonly writes: number }) => void;
+  readonly #observe: BatchObserver;
   #queue: Waiting[] = [];
   #running: Promise<void> | undefined;
   #failure: PortError | undefined;
 
-  constructor(
-    store: LogStore,
-    observe: (batch: { readonly commands: number; readonly writes: number }) => void = () => {},
-  ) {
+  constructor(store: LogStore, observe: BatchObserver = () => {}) {
     this.#store = store;
     this.#recent = new RecentRecords(store);
     this.#observe = observe;
@@ -62,20 +63,16 @@ export class GroupCommit {
     return this.#recent;
   }
 
-  submit<Kind extends CommandKind>(
-    kind: Kind,
-    command: Commands[Kind],
-    options: { readonly full: (detail: string) => Replies[Kind]; readonly sizeBytes?: number },
-  ): Promise<Replies[Kind]> {
+  submit<Kind extends CommandKind>(kind: Kind, command: Commands[Kind]): Promise<Replies[Kind]> {
     if (this.#failure) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
       this.#queue.push({
-        sizeBytes: options.sizeBytes ?? 0,
+        sizeBytes: 'entries' in command ? sumBy(command.entries, ({ payload }) => payload.length) : 0,
         run: (view) => {
           const { reply, writes } = step(view, kind, command);
           return { writes, settle: () => resolve(reply) };
         },
-        full: (detail) => resolve(options.full(detail)),
+        full: (detail) => resolve(fullReply(command, detail) as Replies[Kind]),
         fail: reject,
       });
       this.#running ??= this.#drain();
@@ -161,6 +158,12 @@ export class GroupCommit {
     });
     for (const { waiting } of settled) waiting.fail(unknown);
   }
+}
+
+/** Builds the reply for a full store. `seal` has one answer per loglet; every other command has a single answer. */
+function fullReply(command: Commands[CommandKind], detail: string): Replies[CommandKind] {
+  const answer = { ok: false, refusal: { code: 'full', detail } } as const;
+  return 'logletIds' in command ? command.logletIds.map((logletId) => ({ logletId, answer })) : answer;
 }
 
 /**

@@ -1,7 +1,6 @@
 import { holds, spanAt, union } from '../../core/archive.ts';
-import { crc32c } from '../../core/codec/common.ts';
 import { largest, omitUndefined } from '../../core/compare.ts';
-import { isPortError } from '../../core/errors.ts';
+import { ignoreCorruption, isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { ServerStatus } from '../../core/logletState.ts';
@@ -10,10 +9,7 @@ import type { InventoryItem, LogServer } from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { assertExists, stateOf } from './machine/commands.ts';
-import type { CheckedRecord, LogStore } from './store.ts';
-import { entryOf, ignoreCorruption } from './store.ts';
-
-const PAGE = 256;
+import { type CheckedRecord, intactEntry, type LogStore, paged, type View } from './store.ts';
 
 /**
  * `logId` limits the inventory to one log. With `check`, each loglet's entries are verified before the loglet is
@@ -46,7 +42,6 @@ export function listStoredInventory(
   }));
 }
 
-/** Reads in pages, so that memory use stays bounded for any number of loglets. */
 async function* listItems<Loglet>(
   store: LogStore,
   status: ServerStatus,
@@ -54,58 +49,40 @@ async function* listItems<Loglet>(
   loglet: (record: CheckedRecord) => Loglet,
 ): AsyncIterable<InventoryItem | Loglet> {
   yield { item: 'server', status };
-  yield* trims(store, query);
+  for (const logId of query.logId === undefined
+    ? paged<LogId>((page) => store.trimmedLogs(page))
+    : [query.logId]) {
+    const trim = store.trim(logId);
+    if (trim !== undefined) yield { item: 'log', trim };
+  }
   const budget = { bytes: CHUNK_BYTES };
   let loglets = 0;
-  let after: LogletId | undefined;
-  for (;;) {
-    const page = store.logletIds({ ...query, ...(after !== undefined && { after }), limit: PAGE });
-    for (const logletId of page) {
-      let item: InventoryItem | Loglet | undefined;
-      try {
-        // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost more than
-        // reading it.
-        const steps = checkedRecord(store, logletId, check, budget);
-        let step = steps.next();
-        for (; step.done !== true; step = steps.next()) {
-          if (step.value instanceof Promise) await step.value;
-          else yield step.value;
-        }
-        item = step.value && loglet(step.value);
-      } catch (error) {
-        item = damagedItem(store, logletId, error);
+  for (const logletId of paged<LogletId>((page) => store.logletIds({ ...query, ...page }))) {
+    let item: InventoryItem | Loglet | undefined;
+    try {
+      // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost more than
+      // reading it.
+      const steps = checkedRecord(store, logletId, check, budget);
+      let step = steps.next();
+      for (; step.done !== true; step = steps.next()) {
+        if (step.value instanceof Promise) await step.value;
+        else yield step.value;
       }
-      // A loglet may have been dropped after the page was read.
-      if (item !== undefined) {
-        loglets += 1;
-        yield item;
-      }
+      item = step.value && loglet(step.value);
+    } catch (error) {
+      item = damagedItem(store, logletId, error);
     }
-    after = page.at(-1);
-    if (after === undefined || page.length < PAGE) break;
+    // A loglet may have been dropped after the page was read.
+    if (item !== undefined) {
+      loglets += 1;
+      yield item;
+    }
   }
   yield { item: 'end', loglets };
 }
 
-function* trims(store: LogStore, query: { readonly logId?: LogId }): Iterable<InventoryItem> {
-  if (query.logId !== undefined) {
-    const trim = store.trim(query.logId);
-    if (trim !== undefined) yield { item: 'log', trim };
-    return;
-  }
-  let after: LogId | undefined;
-  do {
-    const page = store.trimmedLogs({ ...(after !== undefined && { after }), limit: PAGE });
-    for (const logId of page) {
-      const trim = store.trim(logId);
-      if (trim !== undefined) yield { item: 'log', trim };
-    }
-    after = page.length < PAGE ? undefined : page.at(-1);
-  } while (after !== undefined);
-}
-
 /** A damaged record is reported, never omitted. Any other error is thrown again. */
-function damagedItem(store: LogStore, logletId: LogletId, error: unknown): InventoryItem {
+export function damagedItem(store: View, logletId: LogletId, error: unknown): InventoryItem {
   if (!isPortError(error, 'corrupt')) throw error;
   // The descriptor's digest is in a record of its own, which may be intact.
   const descriptorDigest = ignoreCorruption(() => store.loglet(logletId))?.descriptorDigest;
@@ -156,12 +133,12 @@ function* checkedRecord(
       position = listed.to - 1n;
       continue;
     }
-    const entry = entryOf(store, before, position);
-    if (entry === undefined || crc32c(entry.payload) !== entry.crc) {
+    const entry = intactEntry(store, before, position);
+    if (entry === undefined) {
       broken.push(position);
       yield check.note(logletId, position);
     }
-    budget.bytes -= (entry?.payload.length ?? 0) + ENTRY_COST_BYTES;
+    budget.bytes -= ((entry ?? store.entry(before.copy, position))?.payload.length ?? 0) + ENTRY_COST_BYTES;
     // If the check stops at the damage limit or at the deadline, it says nothing about the remaining entries.
     isWhole = broken.length < LIMITS.corruptPerCopy && check.clock.now() < check.until;
     if (!isWhole) break;

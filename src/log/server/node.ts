@@ -1,4 +1,4 @@
-import type { Descriptor } from '../../core/descriptor.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import type { Generation } from '../../core/generation.ts';
 import {
   type Incarnation,
@@ -7,31 +7,29 @@ import {
   type LogletId,
   type Position,
   type ServerId,
-  type StoreId,
 } from '../../core/ids.ts';
 import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../core/logletState.ts';
+import { waitAtMost } from '../../system/hedge.ts';
 import type { Clock, Random } from '../../system/ports.ts';
 import type {
   Answer,
   AppendOutcome,
   InventoryItem,
+  InventoryQuery,
   LogServer,
   PausedLoglet,
   ReachedPeer,
-  Refusal,
   SealedLoglet,
 } from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
-import type { QuarantineItem } from '../wire/logServer.ts';
-import { GroupCommit } from './groupCommit.ts';
-import { type EntryCheck, listInventory, listQuarantine, listStoredInventory } from './inventory.ts';
+import { type BatchObserver, GroupCommit } from './groupCommit.ts';
+import { type EntryCheck, listInventory, listStoredInventory } from './inventory.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import { digest, type ReadRequest, read, states } from './machine/read.ts';
+import { MachineServer } from './machineServer.ts';
 import { Sequencers } from './sequencers.ts';
 import type { LogStore, ServerRecord } from './store.ts';
 import { StripeMerger } from './stripeMerger.ts';
-
-type InventoryQuery = NonNullable<Parameters<LogServer['inventory']>[0]>;
 
 /** Shorter than a client's timeout, so that a hung peer does not make this server look unreachable too. */
 const PEER_TIMEOUT_MS = 1_000;
@@ -45,26 +43,23 @@ export interface NodeOptions {
   readonly software: string;
   readonly appendTimeoutMs?: number;
   readonly queueBytes?: number;
-  readonly observe?: (batch: { readonly commands: number; readonly writes: number }) => void;
+  readonly observe?: BatchObserver;
 }
 
 /** One LogServer process: a store, the state machine in front of it, and the sequencers that run in this process. */
-export class LogServerNode implements LogServer {
+export class LogServerNode extends MachineServer implements LogServer {
   readonly serverId: ServerId;
   readonly incarnation: Incarnation;
   readonly sequencers: Sequencers;
   readonly #store: LogStore;
   readonly #commands: GroupCommit;
   readonly #merger: StripeMerger;
-  readonly #software: string;
-  readonly #clock: Clock;
-  readonly #connect: NodeOptions['connect'];
+  readonly #options: NodeOptions;
 
   constructor(options: NodeOptions) {
+    super();
     this.#store = options.store;
-    this.#software = options.software;
-    this.#clock = options.clock;
-    this.#connect = options.connect;
+    this.#options = options;
     this.serverId = options.store.server().serverId;
     this.incarnation = incarnation(options.random.uuid());
     this.#commands = new GroupCommit(options.store, options.observe);
@@ -90,105 +85,66 @@ export class LogServerNode implements LogServer {
   }
 
   async status(): Promise<ServerStatus> {
-    return this.#statusOf(this.#store.server());
+    return this.toStatus(this.#store.server());
   }
 
   async reachPeers(serverIds: readonly ServerId[]): Promise<ReachedPeer[]> {
     const reached: ReachedPeer[] = [];
     const asked = [...new Set(serverIds)].map(async (peer) => {
-      const status = await this.#connect(peer)?.status();
+      const status = await this.#options.connect(peer)?.status();
       if (status?.serverId === peer)
         reached.push({ serverId: peer, storeId: status.storeId, clusterId: status.clusterId });
     });
-    const done = new AbortController();
-    await Promise.race([Promise.allSettled(asked), this.#clock.sleep(PEER_TIMEOUT_MS, done.signal)]);
-    done.abort();
+    await waitAtMost(this.#options.clock, PEER_TIMEOUT_MS, Promise.allSettled(asked));
     return [...reached];
   }
 
-  async adopt(generation: Generation): Promise<Answer<ServerStatus>> {
-    return this.#withStatus(await this.#submit('adopt', { generation }));
-  }
-
-  async admit(generation: Generation, storeId: StoreId): Promise<Answer<ServerStatus>> {
-    return this.#withStatus(await this.#submit('admit', { generation, storeId }));
-  }
-
-  async pledge(generation: Generation): Promise<Answer<ServerStatus>> {
-    return this.#withStatus(await this.#submit('pledge', { generation }));
-  }
-
-  async retire(...[generation, storeId, pledged]: Parameters<LogServer['retire']>) {
-    const answer = await this.#submit('retire', {
-      generation,
-      storeId,
-      ...(pledged !== undefined && { pledged }),
-    });
+  override async retire(...args: Parameters<LogServer['retire']>): Promise<Answer<ServerStatus>> {
+    const answer = await super.retire(...args);
     if (answer.ok) this.sequencers.stopAll({ code: 'retired' }, 'the server was retired');
-    return this.#withStatus(answer);
+    return answer;
   }
 
   inventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem> {
-    return listInventory(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
+    return listInventory(this.#store, this.toStatus(this.#store.server()), this.#checked(query));
   }
 
   /**
    * Like `inventory`, but leaves descriptors as stored bytes for forwarding. It is not part of the `LogServer` port.
    */
   storedInventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem | StoredLoglet> {
-    return listStoredInventory(this.#store, this.#statusOf(this.#store.server()), this.#checked(query));
+    return listStoredInventory(this.#store, this.toStatus(this.#store.server()), this.#checked(query));
   }
 
   #checked({ checkMs, ...query }: InventoryQuery): { readonly logId?: LogId; readonly check?: EntryCheck } {
     if (checkMs === undefined) return query;
-    const until = this.#clock.now() + checkMs;
+    const until = this.#options.clock.now() + checkMs;
     const note = (logletId: LogletId, position: Position) => this.#noteCorrupt(logletId, position);
-    return { ...query, check: { clock: this.#clock, until, note } };
-  }
-
-  /** Lets an operator inspect the entries that a recovery set aside. It is not part of the `LogServer` port. */
-  quarantine(query: { readonly logId?: LogId } = {}): AsyncIterable<QuarantineItem> {
-    return listQuarantine(this, query);
-  }
-
-  provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>> {
-    return this.#submit('provision', { generation, descriptor });
+    return { ...query, check: { clock: this.#options.clock, until, note } };
   }
 
   provisionCopy(...[generation, copy]: Parameters<LogServer['provisionCopy']>): Promise<Answer<LogletState>> {
-    return this.#submit('provisionCopy', { generation, ...copy });
-  }
-
-  activate(generation: Generation, logletId: LogletId, chainVersion: number): Promise<Answer<LogletState>> {
-    return this.#submit('activate', { generation, logletId, chainVersion });
+    return this.run('provisionCopy', { generation, ...copy });
   }
 
   async seal(generation: Generation, logletIds: readonly LogletId[]): Promise<SealedLoglet[]> {
-    const sealed = await this.#submit('seal', { generation, logletIds });
+    const sealed = await this.run('seal', { generation, logletIds });
     for (const { logletId, answer } of sealed) if (answer.ok) this.#sealed(logletId);
     return sealed;
   }
 
   async close(generation: Generation, logletId: LogletId, close: CloseRecord): Promise<Answer<LogletState>> {
-    const answer = await this.#submit('close', { generation, logletId, close });
+    const answer = await this.run('close', { generation, logletId, close });
     if (answer.ok) this.#sealed(logletId);
     return answer;
   }
 
-  repair(
-    generation: Generation,
-    logletId: LogletId,
-    entries: Commands['repair']['entries'],
-  ): Promise<Answer<LogletState>> {
-    return this.#submit('repair', { generation, logletId, entries }, sizeOf(entries));
-  }
-
   trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>> {
-    return this.#submit('trim', { generation, logId, trimPoint });
+    return this.run('trim', { generation, logId, trimPoint });
   }
 
   async drop(generation: Generation, logletId: LogletId): Promise<Answer<null>> {
-    const answer = await this.#submit('drop', { generation, logletId });
+    const answer = await this.run('drop', { generation, logletId });
     if (answer.ok) this.sequencers.dropped(logletId);
     return answer;
   }
@@ -199,7 +155,7 @@ export class LogServerNode implements LogServer {
 
   store({ stripe, ...request }: Commands['store']): Promise<Replies['store']> {
     if (stripe !== undefined) return this.#merger.store(stripe, request);
-    return this.#submit('store', request, sizeOf(request.entries));
+    return this.run('store', request);
   }
 
   async read(request: ReadRequest): ReturnType<LogServer['read']> {
@@ -254,49 +210,18 @@ export class LogServerNode implements LogServer {
 
   /** Ignores failures, because the reader's answer is valid whether or not the damage could be recorded. */
   async #noteCorrupt(logletId: LogletId, position: Position): Promise<void> {
-    await this.#submit('noteCorrupt', { logletId, position }).catch(() => undefined);
+    await this.run('noteCorrupt', { logletId, position }).catch(() => undefined);
   }
 
-  #submit<Kind extends CommandKind>(
-    kind: Kind,
-    command: Commands[Kind],
-    sizeBytes = 0,
-  ): Promise<Replies[Kind]> {
-    const full = (detail: string) => fullReply(kind, command, { code: 'full', detail });
-    return this.#commands.submit(kind, command, { full, sizeBytes });
+  protected run<Kind extends CommandKind>(kind: Kind, command: Commands[Kind]): Promise<Replies[Kind]> {
+    return this.#commands.submit(kind, command);
   }
 
-  #withStatus(answer: Answer<ServerRecord>): Answer<ServerStatus> {
-    return answer.ok ? { ok: true, value: this.#statusOf(answer.value) } : answer;
-  }
-
-  #statusOf({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
+  protected toStatus({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
     // After a failed commit the store accepts no entries, so report no room. Clients of every release then place new
     // loglets elsewhere.
     const room = this.failure === undefined ? this.#store.room() : 'none';
-    return {
-      incarnation: this.incarnation,
-      software: this.#software,
-      ...server,
-      ...(room !== undefined && { room }),
-    };
+    const { software } = this.#options;
+    return { incarnation: this.incarnation, software, ...server, ...omitUndefined({ room }) };
   }
-}
-
-function sizeOf(entries: Commands['store']['entries']): number {
-  return entries.reduce((sum, entry) => sum + entry.payload.length, 0);
-}
-
-/** Builds the reply for a full store. `seal` has one answer per loglet; every other command has a single answer. */
-function fullReply<Kind extends CommandKind>(
-  kind: Kind,
-  command: Commands[Kind],
-  refusal: Refusal,
-): Replies[Kind] {
-  const answer = { ok: false, refusal } as const;
-  const reply =
-    kind === 'seal'
-      ? (command as Commands['seal']).logletIds.map((logletId) => ({ logletId, answer }))
-      : answer;
-  return reply as Replies[Kind];
 }

@@ -77,7 +77,7 @@ export class Sequencer implements FeedSource {
   #pause: Pause | undefined;
 
   constructor(options: SequencerOptions) {
-    const { descriptor, clock } = options;
+    const { descriptor, clock, connect } = options;
     const { start } = descriptor;
     this.logletId = descriptor.logletId;
     this.#options = options;
@@ -93,15 +93,7 @@ export class Sequencer implements FeedSource {
     this.#acknowledged = start;
     this.#committed = start;
     this.#feeds = nodeset.map(
-      ({ serverId }) =>
-        new StoreFeed({
-          serverId,
-          source: this,
-          start,
-          connect: () => options.connect(serverId),
-          clock,
-          signal: this.#stopping.signal,
-        }),
+      ({ serverId }) => new StoreFeed({ serverId, source: this, start, connect, clock, signal: this.signal }),
     );
     for (const feed of this.#feeds) feed.run().catch((error: unknown) => this.broken(error));
   }

@@ -2,6 +2,7 @@ import type { FastifyInstance } from 'fastify';
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { Incarnation, ServerId, StoreId } from '../../core/ids.ts';
 import { newHttpServer, type Serving } from '../serving/httpServer.ts';
+import type { BatchObserver } from './groupCommit.ts';
 import { addRoutes, failureReply } from './http/routes.ts';
 import { openStore, type StoreOptions } from './lmdb/open.ts';
 import { LogServerNode, type NodeOptions } from './node.ts';
@@ -26,11 +27,13 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
     failureReply,
   });
   const store = await openStore(options);
-  const metrics = new Metrics();
-  const node = new LogServerNode({ ...options, store, observe: metrics.batch });
+  // Each server has its own Prometheus registry, because several may run in one process.
+  const registry = new Registry();
+  countRequests(registry, server.routes);
+  const node = new LogServerNode({ ...options, store, observe: countBatches(registry) });
   try {
-    metrics.watch(server.routes, node);
-    addRoutes(server, node, metrics.registry);
+    addGauges(registry, node);
+    addRoutes(server, node, registry);
     return {
       url: await server.listen(),
       serverId: options.serverId,
@@ -48,55 +51,37 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
   }
 }
 
-/** Prometheus metrics. Each server has its own registry, because several may run in one process. */
-class Metrics {
-  readonly registry = new Registry();
-  readonly #requests = this.#counter('requests_total', 'Answered requests. Status 409 is a refusal.', [
-    'route',
-    'status',
-  ]);
-  readonly #commits = this.#counter('commits_total', 'Batches committed durably, each with one disk flush.');
-  readonly #commands = this.#counter('commands_total', 'Commands in the committed batches.');
-  readonly #writes = this.#counter('writes_total', 'Records and entries written by the committed batches.');
+function metric(registry: Registry, name: string, help: string) {
+  return { name: `vlog_dr_logserver_${name}`, help, registers: [registry] };
+}
 
-  /** Called after each batch of the store. */
-  readonly batch = ({ commands, writes }: { readonly commands: number; readonly writes: number }): void => {
-    if (writes > 0) this.#commits.inc();
-    this.#commands.inc(commands);
-    this.#writes.inc(writes);
+function countRequests(registry: Registry, server: FastifyInstance): void {
+  const described = metric(registry, 'requests_total', 'Answered requests. Status 409 is a refusal.');
+  const requests = new Counter({ ...described, labelNames: ['route', 'status'] });
+  server.addHook('onResponse', async (request, reply) => {
+    requests.inc({ route: request.routeOptions.url ?? 'unknown', status: reply.statusCode });
+  });
+}
+
+function countBatches(registry: Registry): BatchObserver {
+  const counter = (name: string, help: string) => new Counter(metric(registry, name, help));
+  const commits = counter('commits_total', 'Batches committed durably, each with one disk flush.');
+  const commands = counter('commands_total', 'Commands in the committed batches.');
+  const writes = counter('writes_total', 'Records and entries written by the committed batches.');
+  return (batch) => {
+    if (batch.writes > 0) commits.inc();
+    commands.inc(batch.commands);
+    writes.inc(batch.writes);
   };
+}
 
-  watch(server: FastifyInstance, node: LogServerNode): void {
-    this.#gauge('sequencers', 'Loglets whose sequencer runs in this process.', () => node.sequencers.size);
-    this.#gauge('healthy', '1 while the store can be written, 0 after a failed commit.', () =>
-      node.failure === undefined ? 1 : 0,
-    );
-    this.#gauge(
-      'has_room',
-      'Disk space. 1: enough, 0.5: nearly full, 0: full, so entries are refused.',
-      async () => ({ enough: 1, little: 0.5, none: 0 })[(await node.status()).room ?? 'enough'],
-    );
-    server.addHook('onResponse', async (request, reply) => {
-      this.#requests.inc({ route: request.routeOptions.url ?? 'unknown', status: reply.statusCode });
-    });
-  }
-
-  #counter(name: string, help: string, labelNames: string[] = []): Counter {
-    return new Counter({
-      name: `vlog_dr_logserver_${name}`,
-      help,
-      labelNames,
-      registers: [this.registry],
-    });
-  }
-
-  #gauge(name: string, help: string, read: () => number | Promise<number>): void {
+function addGauges(registry: Registry, node: LogServerNode): void {
+  const add = (name: string, help: string, read: () => number | Promise<number>): void => {
     const collect = async () => gauge.set(await read());
-    const gauge: Gauge = new Gauge({
-      name: `vlog_dr_logserver_${name}`,
-      help,
-      registers: [this.registry],
-      collect,
-    });
-  }
+    const gauge: Gauge = new Gauge({ ...metric(registry, name, help), collect });
+  };
+  const room = async () => ({ enough: 1, little: 0.5, none: 0 })[(await node.status()).room ?? 'enough'];
+  add('sequencers', 'Loglets whose sequencer runs in this process.', () => node.sequencers.size);
+  add('healthy', '1 while the store can be written, 0 after a failed commit.', () => (node.failure ? 0 : 1));
+  add('has_room', 'Disk space. 1: enough, 0.5: nearly full, 0: full, so entries are refused.', room);
 }

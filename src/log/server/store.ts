@@ -1,6 +1,6 @@
 import type { Entry } from '../../core/chain.ts';
+import { crc32c } from '../../core/codec/common.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
-import { isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/logletState.ts';
 import { isOwn, placeholder } from '../../core/stripes.ts';
@@ -78,27 +78,27 @@ export interface LogStore extends View {
 
 /** There is no room for a batch, and none of it was written. Reads still work, as do commits that need no new space. */
 export class StoreFullError extends Error {
-  constructor(detail: string) {
-    super(detail);
-    this.name = 'StoreFullError';
-  }
+  override readonly name = 'StoreFullError';
 }
 
-/** Returns an entry of a copy, unverified. In a copy of one stripe, the other stripes' positions are placeholders. */
-export function entryOf(
-  view: Pick<View, 'entry'>,
-  held: LogletRecord,
-  position: Position,
-): Entry | undefined {
-  return isOwn(position, held.start, held.stripe) ? view.entry(held.copy, position) : placeholder(position);
+/**
+ * Returns an entry of a copy, or `undefined` if it is missing or fails its checksum. In a copy of one stripe,
+ * the other stripes' positions are placeholders.
+ */
+export function intactEntry(view: View, held: LogletRecord, position: Position): Entry | undefined {
+  if (!isOwn(position, held.start, held.stripe)) return placeholder(position);
+  const entry = view.entry(held.copy, position);
+  return entry !== undefined && crc32c(entry.payload) === entry.crc ? entry : undefined;
 }
 
-/** Runs a synchronous look-up, and returns `undefined` if the record is damaged. */
-export function ignoreCorruption<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (isPortError(error, 'corrupt')) return undefined;
-    throw error;
+const PAGE = 256;
+
+/** Yields all ids of a listing. It reads in pages, so that memory use stays bounded for any number of ids. */
+export function* paged<Id>(list: (page: { after?: Id; limit: number }) => Id[]): Iterable<Id> {
+  for (let ids = list({ limit: PAGE }); ; ) {
+    yield* ids;
+    const after = ids[PAGE - 1];
+    if (after === undefined) return;
+    ids = list({ after, limit: PAGE });
   }
 }

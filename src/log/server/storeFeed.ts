@@ -1,4 +1,5 @@
 import type { Entry } from '../../core/chain.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { Clock } from '../../system/ports.ts';
@@ -24,6 +25,15 @@ export interface FeedSource {
   fatal(refusal: Refusal, server: ServerId): void;
 }
 
+interface FeedOptions {
+  readonly serverId: ServerId;
+  readonly source: FeedSource;
+  readonly start: Position;
+  readonly connect: (serverId: ServerId) => LogServer | undefined;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
 const BACK_OFF = { firstMs: 20, mostMs: 1_000 };
 /** How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty batch. */
 const IDLE_FLUSH_MS = 3;
@@ -35,27 +45,16 @@ const IDLE_FLUSH_MS = 3;
 export class StoreFeed {
   readonly serverId: ServerId;
   readonly #source: FeedSource;
-  readonly #connect: () => LogServer | undefined;
-  readonly #clock: Clock;
-  readonly #signal: AbortSignal;
+  readonly #options: FeedOptions;
   #cursor: Position;
   #told: Position;
   #pauses = 0;
   #wake: () => void = () => {};
 
-  constructor(options: {
-    readonly serverId: ServerId;
-    readonly source: FeedSource;
-    readonly start: Position;
-    readonly connect: () => LogServer | undefined;
-    readonly clock: Clock;
-    readonly signal: AbortSignal;
-  }) {
+  constructor(options: FeedOptions) {
     this.serverId = options.serverId;
     this.#source = options.source;
-    this.#connect = options.connect;
-    this.#clock = options.clock;
-    this.#signal = options.signal;
+    this.#options = options;
     this.#cursor = options.start;
     this.#told = options.start;
   }
@@ -71,7 +70,7 @@ export class StoreFeed {
   }
 
   async run(): Promise<void> {
-    while (!this.#signal.aborted) {
+    while (!this.#options.signal.aborted) {
       if (this.#cursor < this.#source.end()) await this.#send();
       else if (this.#told < this.#source.committed()) await this.#flushWhenIdle();
       else await this.#woken();
@@ -81,7 +80,7 @@ export class StoreFeed {
   #woken(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
-      if (this.#signal.aborted) resolve();
+      if (this.#options.signal.aborted) resolve();
     });
   }
 
@@ -91,25 +90,20 @@ export class StoreFeed {
    */
   async #flushWhenIdle(): Promise<void> {
     // A wake-up does not cancel the sleep, because aborting it costs more than letting such a short timer expire.
-    await Promise.race([this.#woken(), this.#clock.sleep(IDLE_FLUSH_MS)]);
-    if (!this.#signal.aborted && this.#cursor === this.#source.end()) await this.#send();
+    await Promise.race([this.#woken(), this.#options.clock.sleep(IDLE_FLUSH_MS)]);
+    if (!this.#options.signal.aborted && this.#cursor === this.#source.end()) await this.#send();
   }
 
   async #send(): Promise<void> {
     const knownCommitted = this.#source.committed();
     const wanted = this.#cursor < this.#source.end();
     const entries = wanted ? await this.#source.entriesFrom(this.#cursor).catch(() => []) : [];
-    const server = this.#connect();
+    const server = this.#options.connect(this.serverId);
     if (server === undefined || (wanted && entries.length === 0)) return this.#pause();
     try {
       const { logletId, sharedStripe: stripe } = this.#source;
-      const answer = await server.store({
-        logletId,
-        entries,
-        knownCommitted,
-        ...(stripe !== undefined && { stripe }),
-      });
-      if (!this.#signal.aborted) await this.#take(answer, entries, knownCommitted);
+      const answer = await server.store({ logletId, entries, knownCommitted, ...omitUndefined({ stripe }) });
+      if (!this.#options.signal.aborted) await this.#take(answer, entries, knownCommitted);
     } catch (error) {
       if (!isPortError(error)) throw error;
       await this.#pause();
@@ -143,6 +137,6 @@ export class StoreFeed {
   async #pause(): Promise<void> {
     const pauseMs = backOffMs(BACK_OFF, this.#pauses);
     this.#pauses += 1;
-    await rest(this.#clock, pauseMs, this.#signal);
+    await rest(this.#options.clock, pauseMs, this.#options.signal);
   }
 }

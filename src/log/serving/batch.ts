@@ -3,13 +3,7 @@ import type { FastifyReply } from 'fastify';
 import { toJson } from '../../core/codec/common.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { encodeBatchLine } from '../wire/batch.ts';
-import type { HttpServer } from './httpServer.ts';
-
-/** The response to one call. */
-export interface CallReply {
-  readonly status: number;
-  readonly body: unknown;
-}
+import type { CallReply, HttpServer } from './httpServer.ts';
 
 interface Batch {
   readonly calls: readonly unknown[];

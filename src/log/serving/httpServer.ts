@@ -44,7 +44,7 @@ interface Kind {
   /** The damage that an unauthenticated client could do, for the `E_NEEDS_TLS` message. */
   readonly harm: string;
   readonly bodyLimit: number;
-  readonly failureReply: (error: unknown) => { readonly status: number; readonly body: object };
+  readonly failureReply: (error: unknown) => CallReply;
 }
 
 export interface HttpServer {
@@ -289,3 +289,9 @@ function measureJson(text: string): { readonly values: number; readonly depth: n
 const [QUOTE, COMMA, BACKSLASH, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [
   0x22, 0x2c, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d,
 ];
+
+/** The response to one call. */
+export interface CallReply {
+  readonly status: number;
+  readonly body: unknown;
+}

@@ -1,4 +1,3 @@
-import type { z } from 'zod';
 import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
@@ -8,6 +7,7 @@ import { PortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { LogletState } from '../../core/logletState.ts';
+import type { InventoryItem } from '../logServer.ts';
 import { upgradeDamageLists } from './earlierReplies.ts';
 import { inventoryItemSchema } from './logServer.ts';
 
@@ -105,11 +105,6 @@ function broken(message: string): PortError {
  * it, and a client that receives the same bytes from several servers decodes them only once.
  */
 export const INVENTORY_TYPE = 'application/vnd.vlog-dr.inventory';
-
-/** An inventory item as the `LogServer` port exposes it. */
-export type InventoryItem =
-  | Exclude<z.infer<typeof inventoryItemSchema>, { item: 'loglet' }>
-  | { readonly item: 'loglet'; readonly state: LogletState };
 
 /** A loglet whose descriptor is still in its stored, undecoded form. */
 export interface StoredLoglet {

@@ -70,24 +70,22 @@ export const inventoryItemSchema = z.discriminatedUnion('item', [
   z.strictObject({ item: z.literal('end'), loglets: z.number().int().min(0) }),
 ]);
 
-export const sealedLogletSchema = z.strictObject({
-  logletId: logletIdSchema,
-  answer: z.discriminatedUnion('ok', [
-    z.strictObject({ ok: z.literal(true), value: logletStateSchema }),
-    z.strictObject({ ok: z.literal(false), refusal: refusalSchema }),
-  ]),
-});
+/** A server's answer for one loglet, in a call that covers many. */
+export function perLogletSchema<Value extends z.ZodType>(value: Value) {
+  const accepted = z.strictObject({ ok: z.literal(true), value });
+  const refused = z.strictObject({ ok: z.literal(false), refusal: refusalSchema });
+  return z.strictObject({
+    logletId: logletIdSchema,
+    answer: z.discriminatedUnion('ok', [accepted, refused]),
+  });
+}
+
+export const sealedLogletSchema = perLogletSchema(logletStateSchema);
 
 export const tailSchema = z.strictObject({ tail: positionSchema });
 
 /** Every entry below `tail` is acknowledged, and no store holds an entry at or above it. */
-export const pausedLogletSchema = z.strictObject({
-  logletId: logletIdSchema,
-  answer: z.discriminatedUnion('ok', [
-    z.strictObject({ ok: z.literal(true), value: tailSchema }),
-    z.strictObject({ ok: z.literal(false), refusal: refusalSchema }),
-  ]),
-});
+export const pausedLogletSchema = perLogletSchema(tailSchema);
 
 export const appendOutcomeSchema = z.discriminatedUnion('outcome', [
   z.strictObject({ outcome: z.literal('acknowledged'), from: positionSchema }),
@@ -281,9 +279,5 @@ export const inventoryQuerySchema = z.strictObject({
 export const localTailSchema = z.strictObject({ localTail: positionSchema });
 
 /** One loglet's entries at or above its final end. They are kept and listed, but never served. */
-export const quarantineItemSchema = z.strictObject({
-  logletId: logletIdSchema,
-  from: positionSchema,
-  to: positionSchema,
-});
+export const quarantineItemSchema = z.strictObject({ logletId, ...spanSchema.shape });
 export type QuarantineItem = z.infer<typeof quarantineItemSchema>;

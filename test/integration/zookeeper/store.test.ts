@@ -6,7 +6,7 @@ import type { Descriptor } from '../../../src/core/descriptor.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { type LogletId, serverId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
-import type { Session } from '../../../src/log/loglets/zookeeper/znodes.ts';
+import type { Session } from '../../../src/log/loglets/zookeeper/chunks.ts';
 import { ZooKeeperStore } from '../../../src/log/loglets/zookeeper/zooKeeperStore.ts';
 import type { AppendOutcome, LogServer } from '../../../src/log/logServer.ts';
 import type { Operation } from '../../../src/log/zookeeper/operations.ts';

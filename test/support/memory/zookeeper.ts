@@ -1,5 +1,5 @@
 import { PortError } from '../../../src/core/errors.ts';
-import type { Session } from '../../../src/log/loglets/zookeeper/znodes.ts';
+import type { Session } from '../../../src/log/loglets/zookeeper/chunks.ts';
 import type { Operation, Rejection, WriteOutcome, ZnodeStat } from '../../../src/log/zookeeper/operations.ts';
 
 interface Znode {

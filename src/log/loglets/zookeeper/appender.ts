@@ -6,7 +6,7 @@ import { retry } from '../../../system/retry.ts';
 import type { AppendOutcome, Refusal } from '../../logServer.ts';
 import { encodeRecord } from '../../server/lmdb/records.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
-import { type Chunk, Chunks, ENTRY_HEADER_BYTES, encodeChunks, REQUEST_BYTES } from './chunks.ts';
+import { type Chunk, type Chunks, ENTRY_HEADER_BYTES, encodeChunks, REQUEST_BYTES } from './chunks.ts';
 import { findAppendable, type Pauses } from './pause.ts';
 import { backOff, type StoreDeps } from './transactions.ts';
 import { FetchedView } from './view.ts';
@@ -125,7 +125,7 @@ export class Appender {
     this.#head = undefined;
     const head = cached ?? (await this.#readHead(lost));
     if ('code' in head || !batch.chunks.some(({ isStaged }) => isStaged)) return head;
-    const chunks = chunksOf(head);
+    const chunks = head.store.znodes.chunks(head.loglet.value);
     if (batch.staged?.partsPath === chunks.partsPath) return head;
     // Staging into a loglet that has since been dropped would fail, so it needs a current head.
     if (head === cached) return this.#prepare(batch, lost);
@@ -160,14 +160,14 @@ export class Appender {
     const { value: before, version } = head.loglet;
     const tail = batch.reduce((position, { count }) => position + BigInt(count), before.localTail);
     const value = { ...before, localTail: tail, knownCommitted: tail };
-    const placed = chunksOf(head).place(before.localTail, batch);
+    const placed = znodes.chunks(before).place(before.localTail, batch);
     const written = await attempt(
       () =>
         znodes.session.multi([
           { type: 'check', path: znodes.serverPath, version: server.version },
           { type: 'check', path: znodes.copyPath(before), version: head.turn },
           { type: 'set', path: znodes.logletPath(this.#logletId), data: encodeRecord(value), version },
-          ...chunksOf(head).extend(before.localTail, tail),
+          ...znodes.chunks(before).extend(before.localTail, tail),
           ...placed,
         ]),
       'outcomeUnknown',
@@ -206,10 +206,6 @@ export class Appender {
     if (isStored === undefined) throw cause;
     return isStored;
   }
-}
-
-function chunksOf({ store: { znodes }, loglet }: Head): Chunks {
-  return new Chunks(znodes.session, znodes.copyPath(loglet.value));
 }
 
 /** A failure before the transaction stores no entry, even if the outcome of a preparatory write is unknown. */

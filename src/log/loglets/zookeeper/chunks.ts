@@ -7,7 +7,7 @@ import { LIMITS } from '../../../core/limits.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Random } from '../../../system/ports.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
-import type { Session } from './znodes.ts';
+import type { ZooKeeperSession } from '../../zookeeper/session.ts';
 
 /**
  * Entries are stored in *chunks* of consecutive entries, one znode each. A chunk is a child of the *bucket* of its first
@@ -218,3 +218,8 @@ export class Chunks {
     return decodeBody(chunk, Buffer.concat(parts.flatMap((part) => part?.data ?? [])));
   }
 }
+
+export type Session = Pick<
+  ZooKeeperSession,
+  'get' | 'stat' | 'children' | 'sync' | 'multi' | 'ensurePath' | 'close'
+>;

@@ -1,13 +1,11 @@
 import { holds, spanAt, union } from '../../../core/archive.ts';
-import { omitUndefined } from '../../../core/compare.ts';
-import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { InventoryItem } from '../../logServer.ts';
-import type { EntryCheck } from '../../server/inventory.ts';
+import { damagedItem, type EntryCheck } from '../../server/inventory.ts';
 import { stateOf } from '../../server/machine/commands.ts';
-import { type CheckedRecord, ignoreCorruption, type LogletRecord } from '../../server/store.ts';
+import type { CheckedRecord, LogletRecord } from '../../server/store.ts';
 import { FetchedView } from './view.ts';
 import type { OpenStore } from './znodes.ts';
 
@@ -53,9 +51,7 @@ async function describeLoglet(
     const record = stored && check ? await checkEntries(view, stored, check) : stored;
     return record && { item: 'loglet', state: stateOf(view, record) };
   } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-    const descriptorDigest = ignoreCorruption(() => view.loglet(logletId))?.descriptorDigest;
-    return { item: 'damaged', logletId, detail: error.message, ...omitUndefined({ descriptorDigest }) };
+    return damagedItem(view, logletId, error);
   }
 }
 

@@ -1,8 +1,9 @@
+import { chunked } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { bucketOf, Chunks } from './chunks.ts';
-import type { Session, Znodes } from './znodes.ts';
+import { bucketOf, Chunks, type Session } from './chunks.ts';
+import type { Znodes } from './znodes.ts';
 
 const DELETES_PER_TRANSACTION = 1_000;
 const BUCKETS_AT_A_TIME = 4;
@@ -50,10 +51,8 @@ async function deleteCopy(session: Session, copyPath: string): Promise<void> {
 
 /** Deletes the znodes in order. If another sweep deletes one of them first, the others are deleted one by one. */
 async function deleteAll(session: Session, paths: readonly string[]): Promise<void> {
-  for (let start = 0; start < paths.length; start += DELETES_PER_TRANSACTION) {
-    const deletes = paths
-      .slice(start, start + DELETES_PER_TRANSACTION)
-      .map((path) => ({ type: 'delete', path }) as const);
+  for (const group of chunked(paths, DELETES_PER_TRANSACTION)) {
+    const deletes = group.map((path) => ({ type: 'delete', path }) as const);
     if (!(await session.multi(deletes)).ok) await Promise.all(deletes.map((one) => session.multi([one])));
   }
 }

@@ -2,13 +2,13 @@ import type { Entry } from '../../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
-import { encodeDescriptor, encodeRecord } from '../../server/lmdb/records.ts';
+import { encodeDescriptor, encodeRecord, encodeServer } from '../../server/lmdb/records.ts';
 import type { Step } from '../../server/machine/commands.ts';
 import type { LogletRecord, Write } from '../../server/store.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
-import { bucketOf, Chunks, encodeChunks } from './chunks.ts';
+import { bucketOf, encodeChunks, type Session } from './chunks.ts';
 import { FetchedView } from './view.ts';
-import { type CopyRef, encodeServer, type OpenStore, type Session } from './znodes.ts';
+import type { OpenStore } from './znodes.ts';
 
 export interface StoreDeps {
   readonly session: Session;
@@ -146,7 +146,7 @@ function recordOperations(view: FetchedView, write: Write): Operation[] {
 function logletOperations(view: FetchedView, record: LogletRecord): Operation[] {
   const { znodes } = view.store;
   const [path, data] = [znodes.logletPath(record.logletId), encodeRecord(record)];
-  const chunks = chunksOf(view, record);
+  const chunks = view.store.znodes.chunks(record);
   const stored = view.storedLoglet(record.logletId);
   if (stored !== undefined)
     return [
@@ -175,7 +175,7 @@ async function entryOperations(
   entries: readonly Entry[],
   random: Random,
 ): Promise<Operation[]> {
-  const chunks = chunksOf(view, record);
+  const chunks = view.store.znodes.chunks(record);
   const runs = consecutiveRuns(entries);
   const operations: Operation[] = [];
   for (const { from, run } of runs) {
@@ -202,8 +202,4 @@ function consecutiveRuns(entries: readonly Entry[]): { from: Entry['position']; 
     else runs.push({ from: entry.position, run: [entry] });
   }
   return runs;
-}
-
-function chunksOf({ store: { znodes } }: FetchedView, copy: CopyRef): Chunks {
-  return new Chunks(znodes.session, znodes.copyPath(copy));
 }

@@ -1,12 +1,11 @@
 import type { Entry } from '../../../core/chain.ts';
 import { largest, smallest } from '../../../core/compare.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
+import { attempt, ignoreCorruption, isPortError, type PortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { ignoreCorruption, type LogletRecord, type ServerRecord, type View } from '../../server/store.ts';
-import { Chunks } from './chunks.ts';
+import type { LogletRecord, ServerRecord, View } from '../../server/store.ts';
 import type { OpenStore, StoredLoglet, Versioned } from './znodes.ts';
 
 const LOGLETS_AT_A_TIME = 128;
@@ -70,7 +69,7 @@ export class FetchedView implements View {
     if (record === undefined) return to;
     const { znodes } = this.store;
     const held = { from: largest(from, record.firstHeld), to: smallest(to, record.localTail) };
-    const fetched = await new Chunks(znodes.session, znodes.copyPath(record)).fetch(held, maxBytes);
+    const fetched = await znodes.chunks(record).fetch(held, maxBytes);
     this.#entries.set(record.copy, fetched.entries);
     return fetched.to < held.to ? fetched.to : to;
   }

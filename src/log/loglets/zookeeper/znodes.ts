@@ -8,17 +8,13 @@ import type { LogTrim } from '../../../core/logletState.ts';
 import {
   decodeRecord,
   encodeRecord,
+  encodeServer,
   logletRecordSchema,
   serverRecordSchema,
 } from '../../server/lmdb/records.ts';
 import type { LogletRecord, ServerRecord } from '../../server/store.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
-import type { ZooKeeperSession } from '../../zookeeper/session.ts';
-
-export type Session = Pick<
-  ZooKeeperSession,
-  'get' | 'stat' | 'children' | 'sync' | 'multi' | 'ensurePath' | 'close'
->;
+import { Chunks, type Session } from './chunks.ts';
 
 /** A decoded znode, and the version that a transaction must check to rely on it. */
 export interface Versioned<T> {
@@ -97,6 +93,10 @@ export class Znodes {
     return `${this.logPath(logId)}/${logletId}.${copy}`;
   }
 
+  chunks(copy: CopyRef): Chunks {
+    return new Chunks(this.session, this.copyPath(copy));
+  }
+
   /**
    * Advances the turn, so that every append that was prepared before this write fails, even one that is still in
    * flight. The write checks no version, so a busy appender cannot starve it.
@@ -159,10 +159,6 @@ export class Znodes {
     const stored = await this.session.get(path);
     return stored && { value: decodeRecord(path, stored.data, schema), version: stored.stat.version };
   }
-}
-
-export function encodeServer(record: ServerRecord): Buffer {
-  return encodeRecord({ format: 1, ...record });
 }
 
 /** A store and its server record. The record must be read before anything else that a transaction relies on. */

@@ -1,6 +1,5 @@
 import type { Entry } from '../../../core/chain.ts';
-import { largest, smallest } from '../../../core/compare.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
+import { chunked, largest, smallest } from '../../../core/compare.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
 import type { Generation } from '../../../core/generation.ts';
 import {
@@ -10,16 +9,15 @@ import {
   type LogletId,
   type Position,
   type ServerId,
-  type StoreId,
   storeId,
 } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../../core/logletState.ts';
-import type { Clock, Random } from '../../../system/ports.ts';
 import type {
   Answer,
   AppendOutcome,
   InventoryItem,
+  InventoryQuery,
   LogServer,
   PausedLoglet,
   ReachedPeer,
@@ -28,6 +26,7 @@ import type {
 import type { CommandKind, Commands, Replies, Step } from '../../server/machine/commands.ts';
 import { step } from '../../server/machine/machine.ts';
 import { digest, type ReadRequest, read, states } from '../../server/machine/read.ts';
+import { MachineServer } from '../../server/machineServer.ts';
 import type { ServerRecord } from '../../server/store.ts';
 import { Appender } from './appender.ts';
 import { listContents } from './inventory.ts';
@@ -35,19 +34,15 @@ import { findAppendable, Pauses } from './pause.ts';
 import { sweep } from './sweep.ts';
 import { RECORDS_PER_TRANSACTION, type StoreDeps, Transactions } from './transactions.ts';
 import { FetchedView } from './view.ts';
-import { type OpenStore, type Session, Znodes } from './znodes.ts';
+import { type OpenStore, Znodes } from './znodes.ts';
 
-export interface ZooKeeperStoreOptions {
-  readonly session: Session;
+export interface ZooKeeperStoreOptions extends Omit<StoreDeps, 'open'> {
   /** The identity with which an empty ensemble is formatted. */
   readonly serverId: ServerId;
   readonly clusterId: ClusterId;
   readonly location: string;
   /** The version of this client, which is the only software that the store has. */
   readonly software: string;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly timeoutMs: number;
 }
 
 /** The default size of a read, and the size of a digest. */
@@ -58,7 +53,7 @@ const READ_BYTES = LIMITS.batchBytes / 4;
  * LogServer here, so every client runs it over the znodes. An empty ensemble is formatted on first contact, and must
  * then be admitted like any new disk.
  */
-export class ZooKeeperStore implements LogServer {
+export class ZooKeeperStore extends MachineServer implements LogServer {
   readonly serverId: ServerId;
   readonly #options: ZooKeeperStoreOptions;
   readonly #deps: StoreDeps;
@@ -68,6 +63,7 @@ export class ZooKeeperStore implements LogServer {
   #znodes: Znodes | undefined;
 
   constructor(options: ZooKeeperStoreOptions) {
+    super();
     this.serverId = options.serverId;
     this.#options = options;
     this.#deps = { ...options, open: () => this.#open() };
@@ -76,7 +72,7 @@ export class ZooKeeperStore implements LogServer {
   }
 
   async status(): Promise<ServerStatus> {
-    return this.#toStatus((await this.#currentView()).server());
+    return this.toStatus((await this.#currentView()).server());
   }
 
   /** An ensemble never contacts the LogServers. */
@@ -84,39 +80,13 @@ export class ZooKeeperStore implements LogServer {
     return [];
   }
 
-  async adopt(generation: Generation): Promise<Answer<ServerStatus>> {
-    return this.#withStatus(await this.#run('adopt', { generation }));
-  }
-
-  async admit(generation: Generation, storeId: StoreId): Promise<Answer<ServerStatus>> {
-    return this.#withStatus(await this.#run('admit', { generation, storeId }));
-  }
-
-  async pledge(generation: Generation): Promise<Answer<ServerStatus>> {
-    return this.#withStatus(await this.#run('pledge', { generation }));
-  }
-
-  async retire(generation: Generation, storeId: StoreId, pledged?: number): Promise<Answer<ServerStatus>> {
-    const command = { generation, storeId, ...(pledged !== undefined && { pledged }) };
-    return this.#withStatus(await this.#run('retire', command));
-  }
-
-  async *inventory({
-    logId,
-    checkMs,
-  }: Parameters<LogServer['inventory']>[0] = {}): AsyncIterable<InventoryItem> {
+  async *inventory({ logId, checkMs }: InventoryQuery = {}): AsyncIterable<InventoryItem> {
     const { clock } = this.#options;
     const view = await this.#currentView();
-    yield { item: 'server', status: this.#toStatus(view.server()) };
+    yield { item: 'server', status: this.toStatus(view.server()) };
     const note = (logletId: LogletId, position: Position) => this.#noteCorrupt(logletId, position);
     const check = checkMs === undefined ? undefined : { clock, until: clock.now() + checkMs, note };
     yield* listContents(view.store, { logId, check });
-  }
-
-  provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>> {
-    return this.#run('provision', { generation, descriptor }, (view) =>
-      Promise.all([view.fetchTrim(descriptor.logId), view.fetchLoglets([descriptor.logletId])]),
-    );
   }
 
   /** An ensemble keeps all its data in memory, so it holds only its own loglets. */
@@ -124,43 +94,30 @@ export class ZooKeeperStore implements LogServer {
     return { ok: false, refusal: { code: 'full', detail: 'a ZooKeeper ensemble takes no later copies' } };
   }
 
-  activate(generation: Generation, logletId: LogletId, chainVersion: number): Promise<Answer<LogletState>> {
-    return this.#run('activate', { generation, logletId, chainVersion }, (view) =>
-      view.fetchLoglets([logletId]),
-    );
-  }
-
   seal(generation: Generation, logletIds: readonly LogletId[]): Promise<SealedLoglet[]> {
-    return this.#run('seal', { generation, logletIds }, (view) => view.fetchLoglets(logletIds));
+    return this.run('seal', { generation, logletIds });
   }
 
   close(generation: Generation, logletId: LogletId, close: CloseRecord): Promise<Answer<LogletState>> {
-    return this.#run('close', { generation, logletId, close }, (view) => view.fetchLoglets([logletId]));
-  }
-
-  repair(
-    generation: Generation,
-    logletId: LogletId,
-    entries: readonly Entry[],
-  ): Promise<Answer<LogletState>> {
-    return this.#run('repair', { generation, logletId, entries }, (view) => fetchAt(view, logletId, entries));
+    return this.run('close', { generation, logletId, close });
   }
 
   store(request: Commands['store']): Promise<Replies['store']> {
-    return this.#run('store', request, (view) => fetchAt(view, request.logletId, request.entries));
+    return this.run('store', request);
   }
 
   async trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>> {
-    const answer = await this.#run('trim', { generation, logId, trimPoint }, (view) => view.fetchLog(logId));
+    const answer = await this.run('trim', { generation, logId, trimPoint });
     if (answer.ok) await sweep((await this.#open()).znodes, logId);
     return answer;
   }
 
   async drop(generation: Generation, logletId: LogletId): Promise<Answer<null>> {
     let logId: LogId | undefined;
-    const answer = await this.#run('drop', { generation, logletId }, async (view) => {
+    const answer = await this.#transactions.run(async (view) => {
       await view.fetchLoglets([logletId]);
       logId = view.loglet(logletId)?.logId;
+      return step(view, 'drop', { generation, logletId });
     });
     if (answer.ok && logId !== undefined) await sweep((await this.#open()).znodes, logId);
     return answer;
@@ -229,13 +186,9 @@ export class ZooKeeperStore implements LogServer {
     return view;
   }
 
-  #run<Kind extends CommandKind>(
-    kind: Kind,
-    command: Commands[Kind],
-    fetch?: (view: FetchedView) => Promise<unknown>,
-  ): Promise<Replies[Kind]> {
+  protected run<Kind extends CommandKind>(kind: Kind, command: Commands[Kind]): Promise<Replies[Kind]> {
     return this.#transactions.run(async (view) => {
-      await fetch?.(view);
+      await fetchFor(view, command);
       return step(view, kind, command);
     });
   }
@@ -244,10 +197,8 @@ export class ZooKeeperStore implements LogServer {
     logletIds: readonly LogletId[],
     decide: (view: FetchedView, group: readonly LogletId[]) => Step<PausedLoglet[]>,
   ): Promise<PausedLoglet[]> {
-    const unique = [...new Set(logletIds)];
     const replies: PausedLoglet[] = [];
-    while (unique.length > 0) {
-      const group = unique.splice(0, RECORDS_PER_TRANSACTION);
+    for (const group of chunked([...new Set(logletIds)], RECORDS_PER_TRANSACTION)) {
       const reply = await this.#transactions.run(async (view) => {
         await view.fetchLoglets(group);
         return decide(view, group);
@@ -276,20 +227,27 @@ export class ZooKeeperStore implements LogServer {
 
   /** Ignores failures, because the reader's answer is valid whether or not the damage could be recorded. */
   async #noteCorrupt(logletId: LogletId, position: Position): Promise<void> {
-    await ignorePortError(() =>
-      this.#run('noteCorrupt', { logletId, position }, (view) => fetchAt(view, logletId, [{ position }])),
-    );
-  }
-
-  #withStatus(answer: Answer<ServerRecord>): Answer<ServerStatus> {
-    return answer.ok ? { ok: true, value: this.#toStatus(answer.value) } : answer;
+    await ignorePortError(() => this.run('noteCorrupt', { logletId, position }));
   }
 
   /** No process can restart, so the incarnation lasts as long as the store. */
-  #toStatus({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
+  protected toStatus({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
     const { software } = this.#options;
     return { ...server, kind: 'zookeeper', incarnation: incarnation(server.storeId), software };
   }
+}
+
+/** Fetches the records and entries that a command names. */
+function fetchFor(view: FetchedView, command: Commands[CommandKind]): Promise<unknown> | undefined {
+  if ('descriptor' in command) {
+    const { logId, logletId } = command.descriptor;
+    return Promise.all([view.fetchTrim(logId), view.fetchLoglets([logletId])]);
+  }
+  if ('entries' in command) return fetchAt(view, command.logletId, command.entries);
+  if ('position' in command) return fetchAt(view, command.logletId, [command]);
+  if ('logletId' in command) return view.fetchLoglets([command.logletId]);
+  if ('logletIds' in command) return view.fetchLoglets(command.logletIds);
+  return 'logId' in command ? view.fetchLog(command.logId) : undefined;
 }
 
 /** Fetches a loglet and the stored entries at these positions. */

@@ -1,5 +1,4 @@
-import { TaskPool } from '../../../system/concurrency.ts';
-import { Batcher } from '../../http/batches.ts';
+import { mergeCalls } from '../../http/batches.ts';
 import { EtcdError } from './failures.ts';
 import {
   type Compare,
@@ -14,14 +13,12 @@ import {
 } from './gateway.ts';
 
 export const RANGE = { path: '/v3/kv/range', request: rangeRequest, reply: rangeReply };
-const TXN = { path: '/v3/kv/txn', request: txnRequest, reply: txnReply };
+export const TXN = { path: '/v3/kv/txn', request: txnRequest, reply: txnReply };
 
 /** etcd's default `--max-txn-ops`. It applies separately to the comparisons and to each branch. */
 const OPERATIONS = 128;
 /** A third of etcd's default request limit. */
 const MERGED_BYTES = 512 * 1024;
-/** The concurrency with which the calls of a merged request are sent separately. */
-const SEPARATE_AT_A_TIME = 16;
 
 /** Puts that happen only if all comparisons hold. */
 export interface Change {
@@ -44,11 +41,13 @@ type Values = (KeyValue | undefined)[];
 export class EtcdBatches {
   readonly #gateway: EtcdGateway;
   readonly #probeKey: string;
-  readonly #reads = merged<readonly string[], Values>(
+  /** Reads the keys at one revision. The read is linearizable. */
+  readonly read = merged<readonly string[], Values>(
     (reads) => this.#read(reads),
     (keys) => keys.length / OPERATIONS,
   );
-  readonly #changes = merged<Change, boolean>(
+  /** Returns whether the comparisons held and the puts were applied. */
+  readonly change = merged<Change, boolean>(
     (changes) => this.#change(changes),
     ({ compare, puts }) =>
       Math.max(
@@ -56,7 +55,12 @@ export class EtcdBatches {
         puts.reduce((sum, [, value]) => sum + value.length, 0) / MERGED_BYTES,
       ),
   );
-  readonly #probes = merged<Probe, true>(
+  /**
+   * Commits a write through the majority. It requires permission to write `key`, but does not change it. The comparison
+   * is never true, but etcd charges the larger branch of a transaction to its quota, so the probe fails if a value of
+   * `sizeBytes` would not fit.
+   */
+  readonly probe = merged<Probe, true>(
     (probes) => this.#probe(probes),
     () => 1 / OPERATIONS,
   );
@@ -65,25 +69,6 @@ export class EtcdBatches {
   constructor(gateway: EtcdGateway, probeKey: string) {
     this.#gateway = gateway;
     this.#probeKey = probeKey;
-  }
-
-  /** Reads the keys at one revision. The read is linearizable. */
-  read(keys: readonly string[]): Promise<Values> {
-    return this.#reads(keys);
-  }
-
-  /** Returns whether the comparisons held and the puts were applied. */
-  change(change: Change): Promise<boolean> {
-    return this.#changes(change);
-  }
-
-  /**
-   * Commits a write through the majority. It requires permission to write `key`, but does not change it. The comparison
-   * is never true, but etcd charges the larger branch of a transaction to its quota, so the probe fails if a value of
-   * `sizeBytes` would not fit.
-   */
-  async probe(key: string, sizeBytes: number): Promise<void> {
-    await this.#probes({ key, sizeBytes });
   }
 
   async #read(reads: readonly (readonly string[])[]): Promise<Values[]> {
@@ -123,7 +108,7 @@ export class EtcdBatches {
   }
 }
 
-function put(key: string, value: string): Operation {
+export function put(key: string, value: string): Operation {
   return { request_put: { key: encodeText(key), value: encodeText(value) } };
 }
 
@@ -132,22 +117,11 @@ function merged<Item, Result>(
   send: (items: readonly Item[]) => Promise<Result[] | undefined>,
   weigh: (item: Item) => number,
 ): (item: Item) => Promise<Result> {
-  const sendAlone = async (item: Item): Promise<Result> => ((await send([item])) as [Result])[0];
-  const batcher = new Batcher<Item, PromiseSettledResult<Result>>({
+  return mergeCalls({
     weigh,
-    lingers: true,
-    send: async (items) => {
-      const results = items.length > 1 ? await send(items).catch(ignoreRejection) : undefined;
-      if (results !== undefined) return results.map((value) => ({ status: 'fulfilled', value }));
-      const settle = (item: Item) => Promise.allSettled([sendAlone(item)]);
-      return (await TaskPool.each(items, SEPARATE_AT_A_TIME, settle)).flat();
-    },
+    sendOne: async (item) => ((await send([item])) as [Result])[0],
+    sendAll: (items) => send(items).catch(ignoreRejection),
   });
-  return async (item) => {
-    const result = await batcher.ask(item);
-    if (result.status === 'rejected') throw result.reason;
-    return result.value;
-  };
 }
 
 /**

@@ -1,5 +1,5 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
-import { PortError } from '../../../core/errors.ts';
+import { orDamaged, PortError } from '../../../core/errors.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
@@ -10,7 +10,7 @@ import {
   tooLarge,
 } from '../../../core/registerSize.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
-import { holds, orDamaged } from '../sameCluster.ts';
+import { holds } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
 import { EtcdGateway, type GatewayOptions } from './gateway.ts';
 import { checkHealth } from './health.ts';

@@ -132,8 +132,8 @@ export class EtcdRegisters {
   }
 
   /** Proves that a value of `sizeBytes` could be written to this register, without changing it. */
-  probe(logId: LogId, sizeBytes: number): Promise<void> {
-    return this.#batches.probe(this.keys.register(logId), sizeBytes);
+  probe(logId: LogId, sizeBytes: number): Promise<unknown> {
+    return this.#batches.probe({ key: this.keys.register(logId), sizeBytes });
   }
 
   /** Every register's key, with the revision of its last write. */

@@ -7,11 +7,10 @@ import {
   metaStoreIdentitySchema,
 } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
-import { DrError, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../../core/errors.ts';
+import { DrError, NOTHING_WRITTEN, orDamaged, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import type { ZooKeeperSession } from '../../zookeeper/session.ts';
-import { orDamaged } from '../sameCluster.ts';
 
 /** The layout (docs/formats.md, "The `zookeeper` MetaStore"). Paths are relative to the path of the URL. */
 export const PATHS = {

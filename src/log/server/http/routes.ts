@@ -11,8 +11,8 @@ import type { LogletId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { Answer, SealedLoglet, StripePart } from '../../logServer.ts';
 import type { Outcome } from '../../serving/access.ts';
-import { type CallReply, sendBatch } from '../../serving/batch.ts';
-import { BadRequest, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';
+import { sendBatch } from '../../serving/batch.ts';
+import { BadRequest, type CallReply, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';
 import { batchRequestSchema, CALLS_PER_BATCH } from '../../wire/batch.ts';
 import {
   decodeFrame,
@@ -38,6 +38,7 @@ import {
   readQuerySchema,
   stripeQuerySchema,
 } from '../../wire/logServer.ts';
+import { listQuarantine } from '../inventory.ts';
 import type { LogServerNode } from '../node.ts';
 import { ENDPOINTS, type Endpoint, openApiDocument } from './openapi.ts';
 import { pagedInventory } from './pagedInventory.ts';
@@ -103,7 +104,7 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     return reply.type(PAGED_INVENTORY_TYPE).send(Readable.from(records, { objectMode: false }));
   });
   on('quarantine', async ({ query }, reply) =>
-    sendLines(reply, node.quarantine(parse(quarantineQuerySchema, 'query', query))),
+    sendLines(reply, listQuarantine(node, parse(quarantineQuerySchema, 'query', query))),
   );
   on('health', async (_, reply) => {
     if (node.failure !== undefined) return sendJson(reply.code(503), { health: 'failed' });
@@ -252,15 +253,10 @@ function isSignOfLife(value: object): boolean {
   return 'item' in value && value.item === 'checking';
 }
 
-interface FailureReply {
-  readonly status: number;
-  readonly body: { readonly error: { readonly code: string; readonly message: string } };
-}
-
 /**
  * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain anything.
  */
-export function failureReply(error: unknown): FailureReply {
+export function failureReply(error: unknown): CallReply {
   if (error instanceof PortError) return reply(STATUS[error.failure], error.failure, error.message);
   if (error instanceof DrError) return reply(409, error.code, error.message);
   const status = error instanceof Error && 'statusCode' in error ? Number(error.statusCode) : 500;
@@ -275,7 +271,7 @@ export function failureReply(error: unknown): FailureReply {
   );
 }
 
-function reply(status: number, code: string, message: string): FailureReply {
+function reply(status: number, code: string, message: string): CallReply {
   return { status, body: { error: { code, message } } };
 }
 

@@ -19,6 +19,7 @@ import {
   type Databases,
   decodeRecord,
   encodeRecord,
+  encodeServer,
   KEYS,
   LmdbView,
   serverRecordSchema,
@@ -160,22 +161,18 @@ function giveUpOwnership({ root, records }: Databases): void {
 function identify({ root, records }: Databases, options: StoreOptions): void {
   const stored = records.getBinary(KEYS.server);
   const { serverId, clusterId, location, dataDir } = options;
+  const write = (record: ServerRecord): void =>
+    root.transactionSync(() => void records.putSync(KEYS.server, encodeServer(record)));
   if (stored === undefined) {
     if (!options.format) throw unformatted(dataDir);
     const record = { serverId, clusterId, location, storeId: storeId(options.random.uuid()) };
-    write(root, records, { ...record, retired: false, pledged: 0, nextCopy: 1 });
+    write({ ...record, retired: false, pledged: 0, nextCopy: 1 });
     return;
   }
   const held = decodeRecord(KEYS.server, stored, serverRecordSchema);
   if (held.serverId !== serverId || held.clusterId !== clusterId) throw wrongStore(dataDir, held, options);
   const { format: _, ...record } = held;
-  if (held.location !== location) write(root, records, { ...record, location });
-}
-
-function write(root: Databases['root'], records: Databases['records'], record: ServerRecord): void {
-  root.transactionSync(() => {
-    records.putSync(KEYS.server, encodeRecord({ format: 1, ...record }));
-  });
+  if (held.location !== location) write({ ...record, location });
 }
 
 function unformatted(dataDir: string): DrError {

@@ -21,12 +21,11 @@ import {
   serverStatusSchema,
 } from '../../../core/codec/shapes.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { PortError, UnknownVersion } from '../../../core/errors.ts';
+import { ignoreCorruption, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
 import { upgradeDamageLists } from '../../wire/earlierReplies.ts';
-import type { LogletRecord, LogStore, ServerRecord, View } from '../store.ts';
-import { ignoreCorruption } from '../store.ts';
+import { type LogletRecord, type LogStore, paged, type ServerRecord, type View } from '../store.ts';
 
 export interface Databases {
   readonly root: RootDatabase<Buffer, string>;
@@ -73,14 +72,8 @@ export class LmdbView implements View {
     return stored && decodeRecord(key, stored.subarray(0, stored.length), schema);
   }
 
-  *logletsOf(logId: LogId): Iterable<LogletId> {
-    const page = 256;
-    let after: LogletId | undefined;
-    do {
-      const ids = this.logletIds({ logId, limit: page, ...(after !== undefined && { after }) });
-      yield* ids;
-      after = ids.length < page ? undefined : ids.at(-1);
-    } while (after !== undefined);
+  logletsOf(logId: LogId): Iterable<LogletId> {
+    return paged<LogletId>((page) => this.logletIds({ logId, ...page }));
   }
 
   entry(copy: number, position: Position): Entry | undefined {
@@ -195,11 +188,8 @@ function soundBody(key: string, stored: Buffer): Buffer {
   return body;
 }
 
-export function encodeEntry(entry: Entry): Buffer {
-  const stored = Buffer.allocUnsafe(4 + entry.payload.length);
-  stored.writeUInt32BE(entry.crc, 0);
-  stored.set(entry.payload, 4);
-  return stored;
+export function encodeEntry({ payload, crc }: Entry): Buffer {
+  return withCrc(payload, crc);
 }
 
 export function decodeEntry(position: Position, stored: Buffer): Entry | undefined {
@@ -214,9 +204,13 @@ export function entryKey(copy: number, position: Position): Buffer {
   return key;
 }
 
-function withCrc(body: Buffer): Buffer {
+function withCrc(body: Uint8Array, crc = crc32c(body)): Buffer {
   const stored = Buffer.allocUnsafe(4 + body.length);
-  stored.writeUInt32BE(crc32c(body), 0);
-  body.copy(stored, 4);
+  stored.writeUInt32BE(crc, 0);
+  stored.set(body, 4);
   return stored;
+}
+
+export function encodeServer(record: ServerRecord): Buffer {
+  return encodeRecord({ format: 1, ...record });
 }

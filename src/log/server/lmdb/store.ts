@@ -1,5 +1,6 @@
 import { closeSync, fstatSync, openSync, statfsSync, writeSync } from 'node:fs';
 import type { Room } from '../../../core/logletState.ts';
+import { succeeds } from '../../../system/durableFile.ts';
 import { roomIn } from '../../../system/files.ts';
 import { type LogStore, StoreFullError, type Write } from '../store.ts';
 import {
@@ -109,11 +110,9 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   #sweepLater(): void {
     if (this.#sweeping || this.#closing) return;
     this.#sweeping = true;
-    this.#sweep()
-      .catch(() => undefined)
-      .finally(() => {
-        this.#sweeping = false;
-      });
+    void succeeds(this.#sweep()).then(() => {
+      this.#sweeping = false;
+    });
   }
 
   /**

@@ -1,7 +1,7 @@
 import type { Entry } from '../../../core/chain.ts';
 import type { Frozen } from '../../../core/codec/common.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { PortError } from '../../../core/errors.ts';
+import { ignoreCorruption, PortError } from '../../../core/errors.ts';
 import {
   compareGenerations,
   FIRST_GENERATION,
@@ -13,7 +13,6 @@ import type { LogletState, LogTrim } from '../../../core/logletState.ts';
 import type { Answer, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
 import type { JsonBody } from '../../wire/logServer.ts';
 import type { CheckedRecord, LogletRecord, ServerRecord, View, Write } from '../store.ts';
-import { ignoreCorruption } from '../store.ts';
 
 type Called = 'adopt' | 'admit' | 'pledge' | 'retire' | 'provision' | 'provisionCopy' | 'activate' | 'seal';
 

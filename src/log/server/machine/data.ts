@@ -7,7 +7,7 @@ import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { isOwn, separateStripes, storedStripes } from '../../../core/stripes.ts';
 import type { Refusal } from '../../logServer.ts';
-import { entryOf, type LogletRecord, type View, type Write } from '../store.ts';
+import { intactEntry, type LogletRecord, type View, type Write } from '../store.ts';
 import {
   begun,
   type Commands,
@@ -115,8 +115,8 @@ function behind(position: Position, lost: readonly Span[] = []): Position {
 
 function differs(view: View, held: LogletRecord, entry: Entry): Refusal | undefined {
   const { position } = entry;
-  const stored = entryOf(view, held, position);
-  if (stored === undefined || crc32c(stored.payload) !== stored.crc) return { code: 'corrupt', position };
+  const stored = intactEntry(view, held, position);
+  if (stored === undefined) return { code: 'corrupt', position };
   const same = stored.crc === entry.crc && Buffer.compare(stored.payload, entry.payload) === 0;
   return same ? undefined : { code: 'conflict', position };
 }
@@ -140,8 +140,7 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
   const outside = position < held.firstHeld || position >= held.localTail;
   if (outside || holds(corrupt, position) || corrupt.length >= LIMITS.corruptPerCopy) return done(null);
   // A repair may have healed it between the read and now.
-  const stored = entryOf(view, held, position);
-  if (stored !== undefined && crc32c(stored.payload) === stored.crc) return done(null);
+  if (intactEntry(view, held, position) !== undefined) return done(null);
   return done(null, [putLoglet({ ...held, corrupt: union([...corrupt, spanAt(position)]) })]);
 }
 

@@ -1,11 +1,10 @@
 import { createHash } from 'node:crypto';
 import type { Entry } from '../../../core/chain.ts';
-import { crc32c } from '../../../core/codec/common.ts';
 import { smallest } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { Answer, EntriesDigest, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
-import { entryOf, type LogletRecord, type View } from '../store.ts';
+import { intactEntry, type LogletRecord, type View } from '../store.ts';
 import { answerFor, notProvisioned, stateOf } from './commands.ts';
 
 export type ReadRequest = Parameters<LogServer['read']>[0];
@@ -70,8 +69,8 @@ function collect(view: View, held: LogletRecord, request: ReadRequest): Entry[] 
   const entries: Entry[] = [];
   let room = Math.min(request.maxBytes ?? LIMITS.batchBytes / 4, LIMITS.batchBytes);
   for (let position = request.from; position < request.to; position += 1n) {
-    const entry = entryOf(view, held, position);
-    if (entry === undefined || crc32c(entry.payload) !== entry.crc) break;
+    const entry = intactEntry(view, held, position);
+    if (entry === undefined) break;
     room -= entry.payload.length;
     if (entries.length > 0 && (room < 0 || entries.length >= LIMITS.batchEntries)) break;
     entries.push(entry);
@@ -108,9 +107,8 @@ export function digest(view: View, request: Parameters<LogServer['digest']>[0]):
   let bytes = 0;
   let to = from;
   for (; to < end && bytes < BYTES; to += 1n) {
-    const entry = entryOf(view, held, to);
-    if (entry === undefined || crc32c(entry.payload) !== entry.crc)
-      return { ok: false, refusal: { code: 'corrupt', position: to } };
+    const entry = intactEntry(view, held, to);
+    if (entry === undefined) return { ok: false, refusal: { code: 'corrupt', position: to } };
     head.writeUInt32BE(entry.payload.length);
     hash.update(head).update(entry.payload);
     bytes += entry.payload.length;

@@ -9,7 +9,8 @@ import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { LogletState } from '../../../core/logletState.ts';
 import { once } from '../../../core/reconstruct/order.ts';
-import { brokenInventory, decodeItem, type InventoryItem, splitRecords } from '../frames.ts';
+import type { InventoryItem } from '../../logServer.ts';
+import { brokenInventory, decodeItem, splitRecords } from '../frames.ts';
 import {
   descriptorRowSchema,
   KNOWN_PAGE,

@@ -6,7 +6,7 @@ import {
   positionSchema,
   versionSchema,
 } from '../../../core/codec/common.ts';
-import { descriptorSchema, logletStateSchema } from '../../../core/codec/shapes.ts';
+import { descriptorSchema, lineageEntrySchema, logletStateSchema } from '../../../core/codec/shapes.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import { inventoryQuerySchema } from '../logServer.ts';
 
@@ -45,28 +45,8 @@ export const inventoryRequestSchema = z.strictObject({
 export type InventoryRequest = z.infer<typeof inventoryRequestSchema>;
 
 /** The members of a descriptor and of a lineage entry, in the order of their canonical JSON. */
-export const DESCRIPTOR_KEYS = [
-  'chainDigest',
-  'chainVersion',
-  'clusterId',
-  'createdAt',
-  'durability',
-  'generation',
-  'index',
-  'kind',
-  'lineage',
-  'logId',
-  'logletId',
-  'nextRules',
-  'nodeset',
-  'restored',
-  'retired',
-  'sequencer',
-  'snapshots',
-  'start',
-  'stores',
-] as const;
-export const LINEAGE_KEYS = ['durability', 'index', 'logletId', 'nodeset', 'start'] as const;
+export const DESCRIPTOR_KEYS = descriptorSchema.keyof().options.toSorted();
+export const LINEAGE_KEYS = lineageEntrySchema.keyof().options.toSorted();
 
 /** The number of a part. The parts of a response are numbered from 0, in the order in which its pages list them. */
 const part = z.number().int().min(0);
