@@ -1,9 +1,12 @@
 import { readFileSync } from 'node:fs';
 import type { CredentialFiles, EtcdConfig } from '../config/config.ts';
+import type { ZooKeeperMetaStoreConfig } from '../config/schema/metaStore.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import type { Credentials } from '../log/http/connection.ts';
-import { EtcdMetaStore, type EtcdMetaStoreOptions } from '../log/metastore/etcd/etcdMetaStore.ts';
+import type { EtcdMetaStoreOptions } from '../log/metastore/etcd/etcdMetaStore.ts';
+import type { ZooKeeperMetaStoreOptions } from '../log/metastore/zookeeper/zooKeeperMetaStore.ts';
+import type { DigestAuth } from '../log/zookeeper/credentials.ts';
 import { filesNow } from '../system/files.ts';
 import { isOverheard } from '../system/network.ts';
 
@@ -43,16 +46,29 @@ export function credentialsNow(
   return filesNow(Object.values(files), () => credentialsIn(files), report);
 }
 
-type Context = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
-
-/** Opens the etcd driver with the credentials from the configured files. */
-export function openEtcd(etcd: EtcdConfig, context: Context): EtcdMetaStore {
-  return new EtcdMetaStore(etcdOptions(etcd, context));
+/** Returns the configured user of etcd or ZooKeeper, if there is one. */
+export function readLogin({ username, passwordFile }: Login): DigestAuth | undefined {
+  if (username === undefined || passwordFile === undefined) return undefined;
+  return { username, password: readCredential(passwordFile, 'password file') };
 }
+
+type Login = Pick<EtcdConfig, 'username' | 'passwordFile'>;
+
+/** Without a configured user, the driver looks for one in the environment. */
+export function zooKeeperOptions(
+  config: ZooKeeperMetaStoreConfig,
+  context: Pick<ZooKeeperMetaStoreOptions, 'clusterId' | 'timeoutMs'>,
+): ZooKeeperMetaStoreOptions {
+  const { url, maxBufferBytes } = config;
+  const { token: _, ...tls } = credentialsIn(config);
+  return { ...context, url, auth: readLogin(config), tls, maxBufferBytes };
+}
+
+type Context = Pick<EtcdMetaStoreOptions, 'clusterId' | 'requestTimeoutMs'>;
 
 /** The driver's options. They also serve to reach other addresses of the same etcd, or a copy of it. */
 export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOptions {
-  const { endpoints, prefix, username, passwordFile, maxRequestBytes } = etcd;
+  const { endpoints, prefix, passwordFile, maxRequestBytes } = etcd;
   const tls = credentialsIn(etcd);
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);
   if (open !== undefined)
@@ -60,15 +76,7 @@ export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOp
       message: `Refusing to send a password to ${open} without TLS, because others on the network could read it. Nothing was sent.`,
       hint: 'Use the https addresses of etcd.',
     });
-  const user =
-    username === undefined || passwordFile === undefined
-      ? undefined
-      : { name: username, password: readCredential(passwordFile, 'password file') };
-  return {
-    endpoints,
-    prefix,
-    ...context,
-    tls,
-    ...omitUndefined({ user, maxRequestBytes }),
-  };
+  const login = readLogin(etcd);
+  const user = login && { name: login.username, password: login.password };
+  return { endpoints, prefix, ...context, tls, ...omitUndefined({ user, maxRequestBytes }) };
 }

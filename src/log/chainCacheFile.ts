@@ -21,27 +21,20 @@ export class FileChainCache implements ChainCache {
   }
 
   async list(): Promise<LogId[]> {
-    try {
-      const names = await readdir(this.#dir);
-      return names
-        .flatMap((name) => (name.endsWith(SUFFIX) ? [logId(name.slice(0, -SUFFIX.length))] : []))
-        .sort();
-    } catch (error) {
-      if (isFileError(error, 'ENOENT')) return [];
-      throw unavailable('list', `cannot read ${this.#dir}`, error);
-    }
+    const names = await readdir(this.#dir).catch(unlessMissing('list', this.#dir));
+    return (names ?? [])
+      .flatMap((name) => (name.endsWith(SUFFIX) ? logId(name.slice(0, -SUFFIX.length)) : []))
+      .sort();
   }
 
   async load(logId: LogId): Promise<Chain | undefined> {
     const path = this.#pathOf(logId);
-    let text: string;
-    try {
-      text = await readFile(path, 'utf8');
-    } catch (error) {
-      if (isFileError(error, 'ENOENT')) return undefined;
-      throw unavailable('load', `cannot read ${path}`, error);
-    }
-    return decode(text, path, logId);
+    const text = await readFile(path, 'utf8').catch(unlessMissing('load', path));
+    if (text === undefined) return undefined;
+    const decoded = decodeRegister(logId, text);
+    if (decoded.ok) return decoded.value;
+    const message = `${path} does not contain a valid chain of log ${logId}. ${decoded.problem}`;
+    throw new PortError('corrupt', { subject: 'chain cache load', message });
   }
 
   async save(chain: Chain): Promise<void> {
@@ -63,11 +56,8 @@ function unavailable(verb: string, message: string, cause: unknown): PortError {
   return new PortError('unavailable', { subject: `chain cache ${verb}`, message, cause });
 }
 
-function decode(text: string, path: string, logId: LogId): Chain {
-  const decoded = decodeRegister(logId, text);
-  if (decoded.ok) return decoded.value;
-  throw new PortError('corrupt', {
-    subject: 'chain cache load',
-    message: `${path} does not contain a valid chain of log ${logId}. ${decoded.problem}`,
-  });
+function unlessMissing(verb: string, path: string): (error: unknown) => undefined {
+  return (error) => {
+    if (!isFileError(error, 'ENOENT')) throw unavailable(verb, `cannot read ${path}`, error);
+  };
 }

@@ -68,9 +68,15 @@ export async function readUntilStable(
   store: { get(key: string): Promise<RegisterValue | undefined> },
   names: () => Promise<readonly string[]>,
 ): Promise<RegisterSet> {
-  let before = await readOnce(store, await names());
+  const readOnce = async (): Promise<RegisterSet> => {
+    const read = await Promise.all(
+      (await names()).map(async (name) => [name, await store.get(name)] as const),
+    );
+    return new Map(read.flatMap(([name, value]) => (value === undefined ? [] : [[name, value] as const])));
+  };
+  let before = await readOnce();
   for (let tries = 0; tries < TRIES; tries += 1) {
-    const again = await readOnce(store, await names());
+    const again = await readOnce();
     if (sameSet(before, again)) return again;
     before = again;
   }
@@ -79,12 +85,4 @@ export async function readUntilStable(
     message: `they kept changing during ${TRIES} attempts to read them`,
     isTransient: true,
   });
-}
-
-async function readOnce(
-  store: { get(key: string): Promise<RegisterValue | undefined> },
-  names: readonly string[],
-): Promise<RegisterSet> {
-  const read = await Promise.all(names.map(async (name) => [name, await store.get(name)] as const));
-  return new Map(read.flatMap(([name, value]) => (value === undefined ? [] : [[name, value] as const])));
 }

@@ -9,6 +9,11 @@ export function isFileError(error: unknown, ...codes: string[]): error is NodeJS
   return codes.length === 0 || codes.includes(String(error.code));
 }
 
+/** A `catch` handler that treats a missing file as absent, and rethrows any other error. */
+export function orMissing(error: unknown): undefined {
+  if (!isFileError(error, 'ENOENT')) throw error;
+}
+
 /** Converts a file system error to a `PortError`. Returns any other error unchanged. */
 export function fileFailure(subject: string, error: unknown): unknown {
   if (!isFileError(error)) return error;
@@ -31,7 +36,7 @@ export function syncDirectory(dir: string): Promise<void> {
     await previous?.done.catch(() => undefined);
     sync.isWaiting = false;
     try {
-      await fsyncDirectory(dir);
+      await fsyncPath(dir);
     } finally {
       if (syncs.get(dir) === sync) syncs.delete(dir);
     }
@@ -41,13 +46,9 @@ export function syncDirectory(dir: string): Promise<void> {
   return sync.done;
 }
 
-async function fsyncDirectory(dir: string): Promise<void> {
-  const handle = await open(dir, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+export async function fsyncPath(path: string): Promise<void> {
+  const handle = await open(path, 'r');
+  await handle.sync().finally(() => handle.close());
 }
 
 /** Other users of this machine do not need to read logs, plans or tokens. */

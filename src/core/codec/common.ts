@@ -175,3 +175,8 @@ export function crc32c(bytes: Uint8Array): number {
 
 /** A range of positions, as a plan file stores it. The range is open-ended if `to` is absent. */
 export const intervalSchema = z.strictObject({ from: positionSchema, to: positionSchema.exactOptional() });
+
+/** Views the bytes as a `Buffer`, without copying them. */
+export function toBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}

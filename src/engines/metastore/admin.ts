@@ -61,6 +61,16 @@ export interface NewCluster {
   readonly from?: SurvivorSource;
 }
 
+/** The result of working on a new cluster in isolation, and the file to which the cluster was saved. */
+export type Isolated<T> = { readonly value: T; readonly clusterId: string; readonly savedAs: string };
+
+/** The serving cluster that a member joins. */
+export interface Joined {
+  readonly runId: string;
+  readonly clusterId: string;
+  readonly through: readonly MemberConfig[];
+}
+
 /** A member that was started, and where its previous data directory was moved to. */
 export const startedMemberSchema = z.strictObject({ name: z.string(), movedTo: z.string().exactOptional() });
 export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
@@ -97,10 +107,7 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
    * `use`. It then saves the cluster to a file and stops it. `clusterId` is the engine's own id, which the cluster
    * keeps after `open`.
    */
-  isolated<T>(
-    cluster: NewCluster,
-    use: (registers: Registers) => Promise<T>,
-  ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }>;
+  isolated<T>(cluster: NewCluster, use: (registers: Registers) => Promise<T>): Promise<Isolated<T>>;
 
   /**
    * Stops any process on this member's addresses, and starts the saved cluster there. The old data is moved, not
@@ -112,10 +119,7 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
    * Adds one member to the serving cluster. The member has no vote until it has caught up, so a wrong address cannot
    * cost the quorum. Resolves once a linearizable read through the member succeeds.
    */
-  add(
-    member: MemberConfig,
-    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
-  ): Promise<StartedMember>;
+  add(member: MemberConfig, to: Joined): Promise<StartedMember>;
 
   /** Returns a client for the registers that these members serve. The caller must close it. */
   registers(members: readonly MemberConfig[]): Registers;

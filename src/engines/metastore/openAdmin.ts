@@ -8,9 +8,9 @@ import { EtcdMetaStore } from '../../log/metastore/etcd/etcdMetaStore.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
 import type { Clock, Reporter } from '../../system/ports.ts';
-import { etcdOptions, readCredential } from '../credentials.ts';
+import { etcdOptions, zooKeeperOptions } from '../credentials.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
-import { chainsIn, type Engine, type EtcdAdminOptions, registersIn } from './etcd/options.ts';
+import { chainsIn, type Engine, registersIn } from './etcd/options.ts';
 
 interface Context {
   readonly clock: Clock;
@@ -21,9 +21,8 @@ interface Context {
 export async function openMetaStoreAdmin(config: Config, context: Context): Promise<MetaStoreAdmin> {
   const { metaStore, cluster, timeouts } = config;
   if (metaStore.kind === 'zookeeper') {
-    const { readZooKeeperOptions } = await import('./zookeeper/connect.ts');
     const { ZooKeeperAdmin } = await import('./zookeeper/zooKeeperAdmin.ts');
-    const driver = readZooKeeperOptions(metaStore, { clusterId: cluster.id, timeoutMs: timeouts.requestMs });
+    const driver = zooKeeperOptions(metaStore, { clusterId: cluster.id, timeoutMs: timeouts.requestMs });
     return new ZooKeeperAdmin({
       ...context,
       config: metaStore,
@@ -50,7 +49,7 @@ export async function openMetaStoreAdmin(config: Config, context: Context): Prom
     },
   };
   const members = isEtcd ? membersOf(config, metaStore) : [];
-  const options = await optionsOf(config, { etcd, reach, members }, context);
+  const options = { ...context, members, ...optionsOf(config, etcd, reach) };
   const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, isEtcd ? 'etcd' : 'file');
 }
@@ -70,41 +69,25 @@ export async function openRegisterStoreAdmin(
       return { held: { registers }, problems, keys: await store.countOf(registers) };
     },
   };
-  const options = await optionsOf(config, { etcd, reach, members: membersOf(config, etcd) }, context);
+  const options = { ...context, members: membersOf(config, etcd), ...optionsOf(config, etcd, reach) };
   const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, 'etcd');
 }
 
 /** The options for connecting to members and their copies, with the configured user and certificates. */
-async function optionsOf(
+function optionsOf(
   { stateDir }: Pick<Config, 'stateDir'>,
-  store: {
-    readonly etcd: Omit<EtcdConfig, 'prefix'>;
-    readonly reach: GatewayOptions;
-    readonly members: readonly MemberConfig[];
-  },
-  context: Context,
-): Promise<EtcdAdminOptions> {
-  const { etcd, reach, members } = store;
+  etcd: Omit<EtcdConfig, 'prefix'>,
+  reach: GatewayOptions,
+) {
+  const { caFile, certFile, keyFile, maxRequestBytes, localRunDir } = etcd;
+  const files = { ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile };
+  const { user } = reach;
   return {
-    ...context,
-    members,
     workDir: join(stateDir, 'force-new-cluster'),
     openGateway: (endpoint: string) => new EtcdGateway({ ...reach, endpoints: [endpoint] }),
-    credentials: credentialsOf(etcd),
-    ...omitUndefined({ maxRequestBytes: etcd.maxRequestBytes }),
-    ...(etcd.localRunDir !== undefined && { localRunDir: etcd.localRunDir }),
-  };
-}
-
-function credentialsOf(etcd: Omit<EtcdConfig, 'prefix'>): Record<string, string> {
-  const { caFile, certFile, keyFile, username, passwordFile } = etcd;
-  return {
-    ...omitUndefined({ ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile }),
-    ...(username !== undefined &&
-      passwordFile !== undefined && {
-        ETCDCTL_USER: `${username}:${readCredential(passwordFile, 'password file')}`,
-      }),
+    credentials: omitUndefined({ ...files, ETCDCTL_USER: user && `${user.name}:${user.password}` }),
+    ...omitUndefined({ maxRequestBytes, localRunDir }),
   };
 }
 

@@ -21,7 +21,7 @@ import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import type { Clock, Prompter, Random, Reporter } from '../../system/ports.ts';
 import type { Connection } from '../connection.ts';
-import { credentialsNow } from '../credentials.ts';
+import { credentialsNow, etcdOptions, zooKeeperOptions } from '../credentials.ts';
 import { from, openedFrom } from '../origin.ts';
 import type { Cluster } from './cluster.ts';
 import { readRequirements } from './ownRepository.ts';
@@ -109,7 +109,12 @@ async function openStores(
   credentials: () => Credentials,
   context: Context,
 ): Promise<Pick<Cluster, 'logServers' | 'locations' | 'ensemble'>> {
-  const logServers = await openLogServers(config, credentials);
+  const { HttpLogServer } = await import('../../log/http/httpLogServer.ts');
+  const { requestMs: requestTimeoutMs } = config.timeouts;
+  const common = { requestTimeoutMs, waitOnce: true, descriptors: new Descriptors(), credentials };
+  const logServers = new Map<ServerId, LogServer>();
+  for (const { id, url } of config.logServers)
+    logServers.set(id, from('logServer', new HttpLogServer({ serverId: id, url, ...common })));
   const locations = new Map(config.logServers.map(({ id, location }) => [id, location]));
   if (config.zookeeper === undefined) return { logServers, locations };
   const { openEnsemble } = await import('./ensemble.ts');
@@ -119,53 +124,32 @@ async function openStores(
   return { logServers, locations, ensemble };
 }
 
-async function openLogServers(
-  config: Config,
-  credentials: () => Credentials,
-): Promise<Map<ServerId, LogServer>> {
-  const { HttpLogServer } = await import('../../log/http/httpLogServer.ts');
-  const { requestMs: requestTimeoutMs } = config.timeouts;
-  const common = { requestTimeoutMs, waitOnce: true, descriptors: new Descriptors(), credentials };
-  return new Map(
-    config.logServers.map(({ id, url }) => [
-      id,
-      from('logServer', new HttpLogServer({ serverId: id, url, ...common })),
-    ]),
-  );
-}
-
-async function openMetaStore(
-  config: Pick<Config, 'metaStore' | 'cluster' | 'timeouts'>,
-  credentials: () => Credentials,
-): Promise<MetaStore> {
-  const opening = metaStoreDriver(config, credentials);
-  return openedFrom(
-    'metaStore',
-    opening.then((driver) => ofCluster(config.cluster.id, driver)),
-  );
+function openMetaStore(config: Config, credentials: () => Credentials): Promise<MetaStore> {
+  const opening = metaStoreDriver(config, credentials).then((driver) => ofCluster(config.cluster.id, driver));
+  return openedFrom('metaStore', opening);
 }
 
 async function metaStoreDriver(
-  { metaStore, cluster, timeouts }: Pick<Config, 'metaStore' | 'cluster' | 'timeouts'>,
+  { metaStore, cluster: { id: clusterId }, timeouts }: Config,
   credentials: () => Credentials,
 ): Promise<MetaStore> {
   const { requestMs: requestTimeoutMs } = timeouts;
   switch (metaStore.kind) {
     case 'file': {
       const { openFileMetaStore } = await import('../../log/metastore/file.ts');
-      return await openFileMetaStore({ dir: metaStore.dir, clusterId: cluster.id });
+      return await openFileMetaStore({ dir: metaStore.dir, clusterId });
     }
     case 'file-http': {
       const { HttpMetaStore } = await import('../../log/metastore/http.ts');
       return new HttpMetaStore({ url: metaStore.url, requestTimeoutMs, credentials });
     }
     case 'etcd': {
-      const { openEtcd } = await import('../credentials.ts');
-      return openEtcd(metaStore, { clusterId: cluster.id, requestTimeoutMs });
+      const { EtcdMetaStore } = await import('../../log/metastore/etcd/etcdMetaStore.ts');
+      return new EtcdMetaStore(etcdOptions(metaStore, { clusterId, requestTimeoutMs }));
     }
     case 'zookeeper': {
-      const { openZooKeeperMetaStore } = await import('../metastore/zookeeper/connect.ts');
-      return openZooKeeperMetaStore(metaStore, { clusterId: cluster.id, timeoutMs: requestTimeoutMs });
+      const { ZooKeeperMetaStore } = await import('../../log/metastore/zookeeper/zooKeeperMetaStore.ts');
+      return new ZooKeeperMetaStore(zooKeeperOptions(metaStore, { clusterId, timeoutMs: requestTimeoutMs }));
     }
   }
 }

@@ -21,8 +21,8 @@ import type { ClusterId, LogId } from '../../core/ids.ts';
 import {
   createFile,
   fileFailure,
-  isFileError,
   makeDirectory,
+  orMissing,
   syncDirectory,
   temporaryName,
 } from '../../system/durableFile.ts';
@@ -226,12 +226,8 @@ function wrongCluster(dir: string, held: ClusterId | undefined, asked: ClusterId
   });
 }
 
-async function translated<T>(subject: string, call: () => Promise<T>): Promise<T> {
-  try {
-    return await call();
-  } catch (error) {
-    throw fileFailure(subject, error);
-  }
+function translated<T>(subject: string, call: () => Promise<T>): Promise<T> {
+  return call().catch((error: unknown) => Promise.reject(fileFailure(subject, error)));
 }
 
 /**
@@ -270,12 +266,7 @@ async function highestRevision(register: string, known: number): Promise<number>
 
 /** The names in a directory, or none if it does not exist. */
 async function namesIn(dir: string): Promise<string[]> {
-  try {
-    return await readdir(dir);
-  } catch (error) {
-    if (isFileError(error, 'ENOENT')) return [];
-    throw error;
-  }
+  return (await readdir(dir).catch(orMissing)) ?? [];
 }
 
 /** A directory that was unmounted or deleted must not look like one whose registers are empty. */

@@ -1,24 +1,15 @@
 import type { Socket } from 'node:net';
 import { ACL, type Client, createClient, Id, Permission, type Stat } from 'node-zookeeper-client';
+import { toBuffer } from '../../core/codec/common.ts';
 import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import type { DigestAuth } from './credentials.ts';
+import { ConnectionLost } from './failures.ts';
 import type { Operation, ZnodeStat } from './operations.ts';
 import { openSocket, type ZooKeeperTls } from './socket.ts';
 
 /** The server's reply: ZooKeeper's name for the error, such as `NO_NODE`, or the result. */
 export type Reply<T> = { readonly error: string; readonly index?: number } | { readonly value: T };
-
-/** The connection ended before the reply arrived. */
-export class ConnectionLost extends Error {
-  /** Whether the server rejected the credentials or the TLS handshake failed, so that a retry cannot succeed. */
-  readonly isDenied: boolean;
-
-  constructor(reason: string, isDenied = false) {
-    super(reason);
-    this.isDenied = isDenied;
-  }
-}
 
 export interface ConnectionOptions {
   readonly auth: DigestAuth | undefined;
@@ -122,22 +113,6 @@ export class Connection {
     );
   }
 
-  /** Calls `onChange` once, when the znode or its list of children changes, or when the connection ends. */
-  watch(path: string, what: 'data' | 'children', onChange: () => void): Promise<Reply<unknown>> {
-    const fire = (): void => {
-      if (this.#onLoss.delete(fire)) onChange();
-    };
-    this.#onLoss.add(fire);
-    return this.#request((done) => {
-      const registered = (error: { name: string } | null): void => {
-        if (error) this.#onLoss.delete(fire);
-        done(error, () => undefined);
-      };
-      if (what === 'data') this.#client.getData(path, fire, registered);
-      else this.#client.getChildren(path, fire, registered);
-    });
-  }
-
   multi(operations: readonly Operation[]): Promise<Reply<(ZnodeStat | undefined)[]>> {
     const transaction = this.#client.transaction();
     const queued = (transaction as unknown as { ops: { version?: number }[] }).ops;
@@ -145,7 +120,7 @@ export class Connection {
       const { path } = operation;
       if (operation.type === 'create') {
         const acl = operation.isShared ? [...this.#acl, ANYONE_MAY_ADD] : this.#acl;
-        transaction.create(path, toBuffer(operation.data), acl);
+        transaction.create(path, toBuffer(operation.data ?? new Uint8Array()), acl);
         continue;
       }
       if (operation.type === 'set') transaction.setData(path, toBuffer(operation.data));
@@ -197,19 +172,12 @@ export class Connection {
   }
 }
 
-function toBuffer(data: Uint8Array | undefined): Buffer {
-  return data === undefined ? Buffer.alloc(0) : Buffer.from(data.buffer, data.byteOffset, data.byteLength);
-}
-
 function convertStat(stat: Stat): ZnodeStat {
   return {
     version: stat.version,
-    cversion: stat.cversion,
-    czxid: stat.czxid.readBigInt64BE(),
     mzxid: stat.mzxid.readBigInt64BE(),
     pzxid: stat.pzxid.readBigInt64BE(),
     mtime: Number(stat.mtime.readBigInt64BE()),
     dataLength: stat.dataLength,
-    numChildren: stat.numChildren,
   };
 }

@@ -1,13 +1,8 @@
-import { PortError } from '../../core/errors.ts';
-import type { ConnectionLost } from './connection.ts';
+import { messageOf, PortError } from '../../core/errors.ts';
 
 const DENIALS = ['NO_AUTH', 'AUTH_FAILED', 'INVALID_ACL', 'BAD_ARGUMENTS', 'NO_CHILDREN_FOR_EPHEMERALS'];
 const CREDENTIALS_HINT =
   'Set VLOG_DR_ZOOKEEPER_AUTH to the user:password that created the znodes, or correct their ACLs.';
-
-export function isLoss(error: unknown): error is ConnectionLost {
-  return error instanceof Error && 'isDenied' in error;
-}
 
 export function closedError(): PortError {
   return new PortError('unavailable', {
@@ -18,10 +13,8 @@ export function closedError(): PortError {
 }
 
 export function connectError(failures: readonly { server: string; cause: unknown }[]): PortError {
-  const reasons = failures.map(
-    ({ server, cause }) => `${server}: ${cause instanceof Error ? cause.message : cause}`,
-  );
-  const isDenied = failures.every(({ cause }) => isLoss(cause) && cause.isDenied);
+  const reasons = failures.map(({ server, cause }) => `${server}: ${messageOf(cause)}`);
+  const isDenied = failures.every(({ cause }) => cause instanceof ConnectionLost && cause.isDenied);
   return new PortError(isDenied ? 'denied' : 'unavailable', {
     subject: 'zookeeper connect',
     message: `no server granted a session (${reasons.sort().join('; ')})`,
@@ -33,4 +26,15 @@ export function replyError(name: string, code: string, isWrite: boolean): PortEr
   if (code === 'NO_AUTH') return new PortError('denied', { ...details, hint: CREDENTIALS_HINT });
   if (DENIALS.includes(code)) return new PortError('denied', details);
   return new PortError(isWrite ? 'outcomeUnknown' : 'unavailable', details);
+}
+
+/** The connection ended before the reply arrived. */
+export class ConnectionLost extends Error {
+  /** Whether the server rejected the credentials or the TLS handshake failed, so that a retry cannot succeed. */
+  readonly isDenied: boolean;
+
+  constructor(reason: string, isDenied = false) {
+    super(reason);
+    this.isDenied = isDenied;
+  }
 }

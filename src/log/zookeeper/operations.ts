@@ -2,10 +2,6 @@
 export interface ZnodeStat {
   /** The number of writes to the data. It restarts at 0 if the znode is deleted and created again. */
   readonly version: number;
-  /** The number of changes to the list of children. */
-  readonly cversion: number;
-  /** The transaction that created the znode. */
-  readonly czxid: bigint;
   /** The transaction that last wrote the data. */
   readonly mzxid: bigint;
   /** The transaction that last changed the list of children. */
@@ -13,7 +9,6 @@ export interface ZnodeStat {
   /** The time of the last write by the leader's clock, in milliseconds since 1970. */
   readonly mtime: number;
   readonly dataLength: number;
-  readonly numChildren: number;
 }
 
 /** One operation of a transaction. Without a `version`, it accepts any version of an existing znode. */

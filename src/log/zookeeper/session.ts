@@ -11,7 +11,7 @@ import {
 } from './address.ts';
 import type { Connection, ConnectionOptions, Reply } from './connection.ts';
 import { type DigestAuth, readDigestAuth } from './credentials.ts';
-import { closedError, connectError, isLoss, replyError } from './failures.ts';
+import { ConnectionLost, closedError, connectError, replyError } from './failures.ts';
 import {
   MAX_REQUEST_BYTES,
   type Operation,
@@ -110,19 +110,6 @@ export class ZooKeeperSession {
   }
 
   /**
-   * Calls `onChange` once: when the znode's data or list of children changes, when the znode is deleted, or when the
-   * connection is lost. Returns false, and sets no watch, if the znode does not exist. Set the watch before you read, so
-   * that no change is missed. A watch does not keep the process alive.
-   */
-  async watch(path: string, what: 'data' | 'children', onChange: () => void): Promise<boolean> {
-    const isSet = await this.#read('watch', async (connection) => {
-      const reply = await connection.watch(this.#absolute(path), what, onChange);
-      return 'error' in reply ? reply : { value: true };
-    });
-    return isSet === true;
-  }
-
-  /**
    * Guarantees that later reads see every write that was acknowledged, to any client, before this call.
    *
    * ZooKeeper's own `sync` request is answered by the leader alone, which may have been deposed without knowing it.
@@ -167,6 +154,12 @@ export class ZooKeeperSession {
   /** Asks one server for its state, outside the session. */
   readStatus(server: ZooKeeperServer): Promise<ServerStatus> {
     return readServerStatus(server, { timeoutMs: this.#timeoutMs, tls: this.#options.tls });
+  }
+
+  /** Asks every server of the URL for its state. */
+  readStatuses(): Promise<{ server: ZooKeeperServer; status: ServerStatus }[]> {
+    const ask = async (server: ZooKeeperServer) => ({ server, status: await this.readStatus(server) });
+    return Promise.all(this.address.servers.map(ask));
   }
 
   async close(): Promise<void> {
@@ -244,7 +237,7 @@ export class ZooKeeperSession {
     try {
       return await send(connection);
     } catch (cause) {
-      if (!isLoss(cause)) throw cause;
+      if (!(cause instanceof ConnectionLost)) throw cause;
       const message = `${formatServer(connection.server)}: ${cause.message}`;
       if (!isWrite) throw new PortError('unavailable', { subject, message, cause });
       throw new PortError('outcomeUnknown', {

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { toBuffer } from '../../core/codec/common.ts';
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import {
@@ -184,8 +185,4 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   protected findProblems(_probeKey: string): Promise<string[]> {
     return this.requests.read('probe', async (attempt) => (await this.client.findProblems?.(attempt)) ?? []);
   }
-}
-
-function toBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

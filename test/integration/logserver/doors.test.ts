@@ -22,7 +22,7 @@ import { draftConfig } from '../../../src/config/draft.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { serverId, storeId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
-import { credentialsNow, openEtcd } from '../../../src/engines/credentials.ts';
+import { credentialsNow, etcdOptions } from '../../../src/engines/credentials.ts';
 import { HttpMetaStore } from '../../../src/log/metastore/http.ts';
 import { type MetaStoreServer, startMetaStoreServer } from '../../../src/log/metastore/server.ts';
 import { parseAccess } from '../../../src/log/serving/access.ts';
@@ -126,7 +126,7 @@ describe('a plain HTTP listener at a non-loopback address', () => {
     await metaStore.close();
     const etcd = { kind: 'etcd', endpoints: [address], prefix: '/x', username: 'u' } as const;
     const config = { ...etcd, passwordFile: join(dir, 'token') };
-    const open = () => openEtcd(config, { clusterId: CLUSTER_ID, requestTimeoutMs: 1_000 });
+    const open = () => etcdOptions(config, { clusterId: CLUSTER_ID, requestTimeoutMs: 1_000 });
     expect(open).toThrow(expect.objectContaining({ code: 'E_CONFIG' }));
   });
 });

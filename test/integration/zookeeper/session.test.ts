@@ -55,17 +55,6 @@ describeWith('zookeeper', 'a ZooKeeper session', () => {
     expect((await session.get('/a'))?.data.length).toBe(room);
   });
 
-  test('a watch fires when the data changes', async () => {
-    const session = await open();
-    let fired = 0;
-    expect(await session.watch('/a', 'data', () => (fired += 1))).toBe(false);
-    await session.create('/a');
-    expect(await session.watch('/a', 'data', () => (fired += 1))).toBe(true);
-    await session.set('/a', bytes('one'));
-    await session.close();
-    expect(fired).toBe(1);
-  });
-
   test('only the same user can read the znodes that an authenticated session created', async () => {
     const url = zookeeper.url('/private');
     const owner = await open({ url, auth: { username: 'dr', password: 'secret' } });

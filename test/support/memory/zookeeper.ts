@@ -95,11 +95,8 @@ function toStat({ data, version }: Znode): ZnodeStat {
   return {
     version,
     dataLength: data.length,
-    cversion: 0,
-    czxid: 0n,
     mzxid: 0n,
     pzxid: 0n,
     mtime: 0,
-    numChildren: 0,
   };
 }

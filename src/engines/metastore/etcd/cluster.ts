@@ -1,46 +1,22 @@
-import { Buffer } from 'node:buffer';
 import { z } from 'zod';
 import type { MemberConfig } from '../../../config/members.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
 import { isFromLearner } from '../../../log/metastore/etcd/failures.ts';
-import type { Call } from '../../../log/metastore/etcd/gateway.ts';
+import {
+  type Call,
+  encodeText,
+  type ListedMember,
+  MEMBERS,
+  STATUS,
+} from '../../../log/metastore/etcd/gateway.ts';
 import type { MemberStatus } from '../admin.ts';
 import type { Gateway } from './options.ts';
 
-/**
- * Calls to etcd's management API, each sent to a single member. 64-bit numbers are strings, and are omitted if zero.
- */
-const nothing = z.strictObject({});
-const header = z.object({ cluster_id: z.string(), member_id: z.string(), revision: z.string().default('0') });
-const memberList = z
-  .array(
-    z.object({
-      ID: z.string(),
-      peerURLs: z.array(z.string()).default([]),
-      isLearner: z.boolean().default(false),
-    }),
-  )
-  .default([]);
-
-const STATUS = {
-  path: '/v3/maintenance/status',
-  request: nothing,
-  reply: z.object({
-    header,
-    version: z.string(),
-    leader: z.string().default('0'),
-    isLearner: z.boolean().default(false),
-  }),
-};
-const MEMBERS = {
-  path: '/v3/cluster/member/list',
-  request: nothing,
-  reply: z.object({ members: memberList }),
-};
+/** Calls to etcd's management API, each sent to a single member. */
 const ADD = {
   path: '/v3/cluster/member/add',
   request: z.strictObject({ peerURLs: z.array(z.string()).length(1), isLearner: z.literal(true) }),
-  reply: z.object({ members: memberList }),
+  reply: MEMBERS.reply,
 };
 const PROMOTE = {
   path: '/v3/cluster/member/promote',
@@ -52,8 +28,6 @@ const COUNT = {
   request: z.strictObject({ key: z.string(), range_end: z.string(), count_only: z.literal(true) }),
   reply: z.object({ count: z.string().default('0') }),
 };
-
-type ListedMember = z.infer<typeof memberList>[number];
 
 export class EtcdCalls {
   readonly #open: (endpoint: string) => Gateway;
@@ -74,7 +48,8 @@ export class EtcdCalls {
   async observe(member: MemberConfig): Promise<MemberStatus> {
     try {
       const { header, version, leader, isLearner } = await this.#ask(member, STATUS, {});
-      const { cluster_id: clusterId, member_id: memberId, revision } = header;
+      const { cluster_id: clusterId, member_id: memberId } = header;
+      const revision = String(header.revision);
       // A learner refuses to list the members, and refuses linearizable reads.
       if (isLearner) return { ...asLearner(member), clusterId, memberId, revision };
       const members = (await this.list(member)).filter(({ isLearner }) => !isLearner);
@@ -136,13 +111,13 @@ export class EtcdCalls {
   }
 
   async #count(member: Pick<MemberConfig, 'clientUrl'>, from: string, to: string): Promise<number> {
-    const [key, range_end] = [base64(from), base64(to)];
+    const [key, range_end] = [encodeText(from), encodeText(to)];
     return Number((await this.#ask(member, COUNT, { key, range_end, count_only: true })).count);
   }
 
   async status(member: Pick<MemberConfig, 'clientUrl'>) {
     const { header } = await this.#ask(member, STATUS, {});
-    return { clusterId: header.cluster_id, memberId: header.member_id, revision: header.revision };
+    return { clusterId: header.cluster_id, memberId: header.member_id, revision: String(header.revision) };
   }
 
   #ask<Request, Reply>(
@@ -174,8 +149,4 @@ export function isElecting(observed: readonly MemberStatus[]): boolean {
 export function throwIfDenied(error: unknown, endpoint: string): void {
   if (!(error instanceof Error) || !('reason' in error) || error.reason !== 'denied') return;
   throw new PortError('denied', { subject: `etcd at ${endpoint}`, message: error.message, cause: error });
-}
-
-function base64(text: string): string {
-  return Buffer.from(text, 'utf8').toString('base64');
 }

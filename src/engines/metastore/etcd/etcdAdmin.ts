@@ -5,6 +5,8 @@ import { messageOf, PortError } from '../../../core/errors.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type {
+  Isolated,
+  Joined,
   MemberStatus,
   MetaStoreAdmin,
   NewCluster,
@@ -33,6 +35,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   implements MetaStoreAdmin<Registers, SurvivorCopy & Held>
 {
   readonly kind;
+  readonly controlledBy;
+  readonly members;
   readonly #options: EtcdAdminOptions;
   readonly #engine: Engine<Registers, Held>;
   readonly #calls: EtcdCalls;
@@ -42,6 +46,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   /** The kind `file` is a MetaStore without members. For it, this class only copies and reads survivors. */
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
+    this.controlledBy = options.localRunDir === undefined ? ('operator' as const) : ('tool' as const);
+    this.members = options.members;
     this.#options = options;
     this.#engine = engine;
     this.#work = new WorkDir(options);
@@ -52,34 +58,18 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
         : new LocalControl(options, options.localRunDir);
   }
 
-  get controlledBy(): 'tool' | 'operator' {
-    return this.#control.whose;
-  }
-
-  get members(): readonly MemberConfig[] {
-    return this.#options.members;
-  }
-
   /** If a majority answers but has no leader, it is not lost, so this waits for the election to finish. */
   async observe(): Promise<readonly MemberStatus[]> {
     const { clock } = this.#options;
     const schedule = { forMs: ELECTION_MS, everyMs: ASK_AGAIN_MS };
-    return await pollUntil(
-      clock,
-      schedule,
-      () => this.#observeOnce(),
-      (observed) => !isElecting(observed),
-    );
+    const observeAll = () => Promise.all(this.members.map((member) => this.#observe(member)));
+    return await pollUntil(clock, schedule, observeAll, (observed) => !isElecting(observed));
   }
 
-  #observeOnce(): Promise<readonly MemberStatus[]> {
-    return Promise.all(
-      this.members.map(async (member) => {
-        const observed = await this.#calls.observe(member);
-        const hasEnded = observed.state === 'silent' && (await this.#control.hasEnded(member));
-        return hasEnded ? { ...observed, ended: true as const } : observed;
-      }),
-    );
+  async #observe(member: MemberConfig): Promise<MemberStatus> {
+    const observed = await this.#calls.observe(member);
+    const hasEnded = observed.state === 'silent' && (await this.#control.hasEnded(member));
+    return hasEnded ? { ...observed, ended: true } : observed;
   }
 
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorCopy & Held> {
@@ -94,7 +84,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
-    const dirs = this.#control.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
+    const dirs = this.controlledBy === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
     const found: SurvivorSource[] = [];
     for (const name of dirs)
       if (await isFile(join(name, 'member', 'snap', 'db'))) found.push({ origin: 'data directory', name });
@@ -112,10 +102,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     return found;
   }
 
-  async isolated<T>(
-    cluster: NewCluster,
-    use: (registers: Registers) => Promise<T>,
-  ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }> {
+  async isolated<T>(cluster: NewCluster, use: (registers: Registers) => Promise<T>): Promise<Isolated<T>> {
     await this.#work.sweepOnce();
     const { dir } = this.#work.run(cluster.runId);
     const { name, peerUrl } = cluster.first;
@@ -158,10 +145,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
   }
 
-  async add(
-    member: MemberConfig,
-    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
-  ): Promise<StartedMember> {
+  async add(member: MemberConfig, to: Joined): Promise<StartedMember> {
     // An earlier attempt may have added the member. The operator must not be told again to start it empty.
     if (await this.#serves(member, to.clusterId)) return { name: member.name };
     const run = this.#work.run(to.runId);
@@ -241,8 +225,5 @@ function directoryName({ origin, name }: SurvivorSource): string {
 }
 
 async function isFile(path: string): Promise<boolean> {
-  return await stat(path).then(
-    (found) => found.isFile(),
-    () => false,
-  );
+  return (await stat(path).catch(() => undefined))?.isFile() === true;
 }

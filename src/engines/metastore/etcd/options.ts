@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import type { MemberConfig } from '../../../config/members.ts';
 import type { Chain } from '../../../core/chain.ts';
-import { attempt, isPortError, PortError } from '../../../core/errors.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import type { EtcdGateway } from '../../../log/metastore/etcd/gateway.ts';
@@ -53,12 +53,13 @@ export interface EtcdAdminOptions {
   readonly reporter: Reporter;
 }
 
+export type SavedCluster = { readonly file: string; readonly token: string };
+
 /**
  * Carries out actions on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the
  * operator does.
  */
 export interface MemberControl {
-  readonly whose: 'tool' | 'operator';
   /** How long to wait for an action to take effect. */
   readonly patienceMs: number;
   /** Whether the member's process is known to have exited. Always false on hosts that the operator manages. */
@@ -66,11 +67,7 @@ export interface MemberControl {
   /** Stops any old member on these addresses and moves its data aside. Returns the data's new location, if known. */
   clear(member: MemberConfig, run: Run): Promise<string | undefined>;
   /** Restores the saved cluster into the member's data directory, and starts the member. */
-  startFirst(
-    member: MemberConfig,
-    run: Run,
-    saved: { readonly file: string; readonly token: string },
-  ): Promise<void>;
+  startFirst(member: MemberConfig, run: Run, saved: SavedCluster): Promise<void>;
   /** Starts an empty member that joins the existing ones. */
   startJoining(member: MemberConfig, run: Run, all: readonly MemberConfig[]): Promise<void>;
 }
@@ -117,15 +114,10 @@ export async function chainsIn(store: MetaStore): Promise<{ chains: Chain[]; pro
   const chains: Chain[] = [];
   const problems: string[] = [];
   for (const logId of await store.list()) {
-    try {
-      const chain = await store.get(logId);
-      if (chain !== undefined) chains.push(chain);
-    } catch (error) {
-      if (!(error instanceof PortError) || error.failure !== 'corrupt') throw error;
-      problems.push(`The register of log ${logId} is damaged: ${error.message}.`);
-      const older = await newestReadable(store, logId);
-      if (older !== undefined) chains.push(older);
-    }
+    const found = await attempt(() => store.get(logId), 'corrupt');
+    if (isPortError(found)) problems.push(`The register of log ${logId} is damaged: ${found.message}.`);
+    const chain = isPortError(found) ? await newestReadable(store, logId) : found;
+    if (chain !== undefined) chains.push(chain);
   }
   return { chains, problems };
 }
@@ -133,11 +125,9 @@ export async function chainsIn(store: MetaStore): Promise<{ chains: Chain[]; pro
 /** The last value before the damage. It is valid evidence, because the register once held it. */
 async function newestReadable(store: MetaStore, logId: Chain['logId']): Promise<Chain | undefined> {
   let newest: Chain | undefined;
-  try {
+  await attempt(async () => {
     for await (const chain of store.history(logId)) newest = chain;
-  } catch (error) {
-    if (!(error instanceof PortError)) throw error;
-  }
+  });
   return newest;
 }
 

@@ -10,7 +10,13 @@ import type { Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { clearMember, type Run } from '../workDir.ts';
 import { cleanEnvironment, programFailed } from './isolated.ts';
-import { type EtcdAdminOptions, initialCluster, type MemberControl, memberFlags } from './options.ts';
+import {
+  type EtcdAdminOptions,
+  initialCluster,
+  type MemberControl,
+  memberFlags,
+  type SavedCluster,
+} from './options.ts';
 import { restore, restoreFlags } from './survivors.ts';
 
 /** Shorter than the seven seconds that etcd itself would wait; see `startJoining`. */
@@ -28,7 +34,6 @@ const POLL_MS = 20;
  *   4. Move the new directory into place, and start the member.
  */
 export class LocalControl implements MemberControl {
-  readonly whose = 'tool';
   readonly patienceMs = 60_000;
   readonly #options: EtcdAdminOptions;
   readonly #processes: LocalProcesses;
@@ -47,11 +52,7 @@ export class LocalControl implements MemberControl {
     return await clearMember(run, { name, data: dataDirOf(member), stop: () => this.#processes.stop(name) });
   }
 
-  async startFirst(
-    member: MemberConfig,
-    run: Run,
-    { file, token }: { readonly file: string; readonly token: string },
-  ): Promise<void> {
+  async startFirst(member: MemberConfig, run: Run, { file, token }: SavedCluster): Promise<void> {
     if ((await this.#processes.state(member.name)) === 'running') return;
     const dataDir = dataDirOf(member);
     const fresh = `${dataDir}.${run.runId}.new`;
@@ -63,12 +64,7 @@ export class LocalControl implements MemberControl {
     }
     if (await exists(fresh)) await rename(fresh, dataDir);
     await syncDirectory(dirname(dataDir));
-    await this.#start(member, [
-      '--initial-cluster',
-      initialCluster([member]),
-      '--initial-cluster-token',
-      token,
-    ]);
+    await this.#start(member, firstFlags(member, token));
   }
 
   async startJoining(member: MemberConfig, _: Run, all: readonly MemberConfig[]): Promise<void> {
@@ -105,6 +101,10 @@ export class LocalControl implements MemberControl {
   }
 }
 
+function firstFlags(member: MemberConfig, token: string): string[] {
+  return ['--initial-cluster', initialCluster([member]), '--initial-cluster-token', token];
+}
+
 const LOGGING = ['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'warn'];
 
 function dataDirOf({ name, dataDir }: MemberConfig): string {
@@ -121,7 +121,6 @@ function dataDirOf({ name, dataDir }: MemberConfig): string {
  * continues once they take effect: the member's address reports the new cluster's id, and a read succeeds.
  */
 export class OperatorControl implements MemberControl {
-  readonly whose = 'operator';
   /** The operator needs time to read the instructions, reach the hosts and copy files. */
   readonly patienceMs = 60 * 60_000;
   readonly #reporter: Reporter;
@@ -143,17 +142,13 @@ export class OperatorControl implements MemberControl {
     ]);
   }
 
-  async startFirst(
-    member: MemberConfig,
-    _: Run,
-    { file, token }: { readonly file: string; readonly token: string },
-  ): Promise<void> {
+  async startFirst(member: MemberConfig, _: Run, { file, token }: SavedCluster): Promise<void> {
     const dataDir = usualDataDir(member);
     this.#report(member, [
       `# copy ${file} from this machine to that host as recovered.db, then run:`,
       `ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
       '# start etcd with its previous settings (certificates, system user) and these flags:',
-      `etcd ${shellText([...memberFlags(member, dataDir), '--initial-cluster', initialCluster([member])])} ${shellText(['--initial-cluster-token', token])}`,
+      `etcd ${shellText([...memberFlags(member, dataDir), ...firstFlags(member, token)])}`,
     ]);
   }
 

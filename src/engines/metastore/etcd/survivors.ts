@@ -28,8 +28,11 @@ export async function copySurvivor(
     await calls.assertServesSnapshots({ clientUrl });
     return await saveFrom(clientUrl, dir, options.credentials);
   }
-  if (origin === 'snapshot') return await copyFile(name, dir);
   await assertReadable(name);
+  if (origin === 'snapshot') {
+    await checkSnapshotFile(name);
+    return await copyDirectory(name, join(dir, 'survivor.db'));
+  }
   if (mayBeFile && (await isFileMetaStore(name))) return await copyDirectory(name, join(dir, 'survivor'));
   await assertEtcdData(name);
   await assertNotOpen(name);
@@ -52,8 +55,9 @@ export async function readCopy<Registers extends Closable, Held extends object>(
   engine: Engine<Registers, Held>,
   dir: string,
 ): Promise<SurvivorCopy & Held> {
+  const readAndClose = (registers: Registers) => engine.read(registers).finally(() => registers.close());
   if (engine.openFile !== undefined && (await kindOfCopy(dir)) === 'file') {
-    const { held, problems } = await readAndClose(engine, await engine.openFile(join(dir, 'survivor')));
+    const { held, problems } = await readAndClose(await engine.openFile(join(dir, 'survivor')));
     return { engine: 'file', otherKeys: 0, sound: problems.length === 0, problems, ...held };
   }
   const check = await checkSnapshotFile(join(dir, 'survivor.db'));
@@ -61,7 +65,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
   await restore(join(dir, 'survivor.db'), { ...COPY, dataDir });
   return await withIsolated(options, calls, { ...COPY, dataDir }, async (etcd) => {
     const registers = engine.openRegisters([etcd.clientUrl]);
-    const { held, problems, keys = 0 } = await readAndClose(engine, registers);
+    const { held, problems, keys = 0 } = await readAndClose(registers);
     const [{ revision }, all, ours] = await Promise.all([
       calls.status(etcd),
       calls.countAll(etcd),
@@ -77,17 +81,6 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       ...held,
     };
   }).finally(() => rm(dataDir, { recursive: true, force: true }));
-}
-
-async function readAndClose<Registers extends Closable, Held extends object>(
-  engine: Engine<Registers, Held>,
-  registers: Registers,
-) {
-  try {
-    return await engine.read(registers);
-  } finally {
-    await registers.close();
-  }
 }
 
 /** Restores a snapshot into an empty directory. */
@@ -124,12 +117,6 @@ export async function saveFrom(
 export async function kindOfCopy(dir: string): Promise<'etcd' | 'file' | undefined> {
   if (await exists(join(dir, 'survivor.db'))) return 'etcd';
   return (await exists(join(dir, 'survivor'))) ? 'file' : undefined;
-}
-
-async function copyFile(from: string, dir: string): Promise<void> {
-  await assertReadable(from);
-  await checkSnapshotFile(from);
-  await copyDirectory(from, join(dir, 'survivor.db'));
 }
 
 async function copyDirectory(from: string, to: string): Promise<void> {

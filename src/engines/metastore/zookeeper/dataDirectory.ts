@@ -1,6 +1,6 @@
-import { copyFile, open, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { copyFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
+import { fsyncPath, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
 
 /** The subdirectory of `dataDir` that holds a server's snapshots, transaction logs and epochs. */
 export const VERSION_DIR = 'version-2';
@@ -40,10 +40,7 @@ export async function createVersionDir(
   await makeDirectory(partial);
   for (const { path, name } of files) await copyFile(path, join(partial, name));
   for (const [name, text] of Object.entries(texts)) await writeFile(join(partial, name), text);
-  for (const name of await readdir(partial)) {
-    const file = await open(join(partial, name), 'r');
-    await file.sync().finally(() => file.close());
-  }
+  for (const name of await readdir(partial)) await fsyncPath(join(partial, name));
   await syncDirectory(partial);
   await rename(partial, join(dataDir, VERSION_DIR));
   await syncDirectory(dirname(partial));

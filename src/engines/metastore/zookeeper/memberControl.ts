@@ -17,7 +17,6 @@ export function seedDir({ dir }: Run): string {
 
 /** Acts on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the operator does. */
 export interface MemberControl {
-  readonly whose: 'tool' | 'operator';
   /** How long to wait for `replace` to take effect. */
   readonly patienceMs: number;
   /** Whether the member's process is known to have exited. */
@@ -30,7 +29,6 @@ export interface MemberControl {
 }
 
 export class LocalControl implements MemberControl {
-  readonly whose = 'tool';
   readonly patienceMs = 120_000;
   readonly #processes: LocalProcesses;
   readonly #maxBufferBytes: number | undefined;
@@ -76,7 +74,6 @@ export class LocalControl implements MemberControl {
 
 /** Prints the commands for each host. The run continues once the members serve the new data. */
 export class OperatorControl implements MemberControl {
-  readonly whose = 'operator';
   readonly patienceMs = 60 * 60_000;
   readonly #reporter: Reporter;
   readonly #printed = new Set<string>();

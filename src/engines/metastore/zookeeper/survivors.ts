@@ -41,18 +41,26 @@ export function optionsForCopy(
   return { ...options, url: formatZooKeeperUrl({ servers: [address], root, usesTls: false }) };
 }
 
+/** Runs `use` with a session of its own. `root` replaces the path of the URL. */
+function withSession<T>(
+  options: ZooKeeperMetaStoreOptions,
+  use: (session: ZooKeeperSession) => Promise<T>,
+  root = parseZooKeeperUrl(options.url).root,
+): Promise<T> {
+  const url = formatZooKeeperUrl({ ...parseZooKeeperUrl(options.url), root });
+  const session = new ZooKeeperSession({ ...options, url });
+  return use(session).finally(() => session.close());
+}
+
 /** Reverts the writes in a private copy that may never have been committed. Returns a sentence about them, if any. */
-export async function revertUnconfirmed(options: ZooKeeperMetaStoreOptions): Promise<string[]> {
-  const session = new ZooKeeperSession(options);
-  try {
+export function revertUnconfirmed(options: ZooKeeperMetaStoreOptions): Promise<string[]> {
+  return withSession(options, async (session) => {
     const registers = new ZooKeeperRegisters(session, options.clusterId);
     await registers.checkOwner();
     const dropped = await dropUnconfirmedWrites(registers, session.maxRequestBytes / 2);
     if (dropped.length === 0) return [];
     return [`The last write to ${logsText(dropped)} may not have been committed, so it is ignored.`];
-  } finally {
-    await session.close();
-  }
+  });
 }
 
 /** Reads the chains of a server, and counts the znodes of other applications. */
@@ -60,23 +68,12 @@ export async function readContents(
   options: ZooKeeperMetaStoreOptions,
   zxid: bigint,
 ): Promise<SurvivorContents> {
-  const address = parseZooKeeperUrl(options.url);
+  const { root } = parseZooKeeperUrl(options.url);
   const store = new ZooKeeperMetaStore(options);
-  const session = new ZooKeeperSession({ ...options, url: formatZooKeeperUrl({ ...address, root: '' }) });
-  try {
-    const { chains, problems } = await chainsIn(store);
-    const otherKeys = await countOtherZnodes(session, address.root);
-    return {
-      engine: 'zookeeper',
-      revision: String(zxid),
-      sound: problems.length === 0,
-      otherKeys,
-      problems,
-      chains,
-    };
-  } finally {
-    await Promise.all([store.close(), session.close()]);
-  }
+  const { chains, problems } = await chainsIn(store).finally(() => store.close());
+  const otherKeys = await withSession(options, (session) => countOtherZnodes(session, root), '');
+  const sound = problems.length === 0;
+  return { engine: 'zookeeper', revision: String(zxid), sound, otherKeys, problems, chains };
 }
 
 /** A znode that this user may not list counts as one. */
@@ -104,13 +101,8 @@ export async function holdsLoglets(
   logletUrl: string | undefined,
 ): Promise<boolean> {
   if (logletUrl === undefined) return false;
-  const address = { ...parseZooKeeperUrl(options.url), root: parseZooKeeperUrl(logletUrl).root };
-  const session = new ZooKeeperSession({ ...options, url: formatZooKeeperUrl(address) });
-  try {
-    return (await attempt(() => session.stat(STORE_ROOT), 'denied')) !== undefined;
-  } finally {
-    await session.close();
-  }
+  const findStore = (session: ZooKeeperSession) => attempt(() => session.stat(STORE_ROOT), 'denied');
+  return (await withSession(options, findStore, parseZooKeeperUrl(logletUrl).root)) !== undefined;
 }
 
 export function unreadableMember(name: string): PortError {

@@ -17,6 +17,8 @@ import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type {
+  Isolated,
+  Joined,
   MemberStatus,
   MetaStoreAdmin,
   NewCluster,
@@ -63,6 +65,7 @@ const HOLDS_LOGLETS =
  */
 export class ZooKeeperAdmin implements MetaStoreAdmin {
   readonly kind = 'zookeeper';
+  readonly controlledBy: 'tool' | 'operator';
   readonly members: readonly MemberConfig[];
   readonly #options: ZooKeeperAdminOptions;
   readonly #configs: readonly ZooKeeperMemberConfig[];
@@ -74,6 +77,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     const { config, clock, reporter } = options;
     const { localRunDir, maxBufferBytes } = config;
     const scheme = parseZooKeeperUrl(config.url).usesTls ? 'zks' : 'zk';
+    this.controlledBy = localRunDir === undefined ? 'operator' : 'tool';
     this.#options = options;
     this.#configs = listZooKeeperMembers(config);
     this.#control =
@@ -90,10 +94,6 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     }));
   }
 
-  get controlledBy(): 'tool' | 'operator' {
-    return this.#control.whose;
-  }
-
   /** If a majority runs but does not serve, it is probably electing a leader, so this waits for the election. */
   async observe(): Promise<readonly MemberStatus[]> {
     const observeAll = () => Promise.all(this.members.map((member) => this.#observe(member)));
@@ -104,7 +104,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   }
 
   async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
-    const dirs = this.#control.whose === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
+    const dirs = this.controlledBy === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
     for await (const run of this.#work.unfinished()) {
       if (!(await exists(seedDir(run)))) continue;
       dirs.push(seedDir(run));
@@ -129,7 +129,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     const status = member && (await this.#observe(member));
     if (status?.state === 'serves')
       return await readContents(this.#optionsFor([status]), BigInt(status.revision ?? 0));
-    if (member !== undefined && this.#control.whose === 'operator') throw unreadableMember(member.name);
+    if (member !== undefined && this.controlledBy === 'operator') throw unreadableMember(member.name);
     // A member without a quorum writes nothing, so its directory can be copied while it runs.
     let original = member?.dataDir ?? source.name;
     if (keep !== undefined) {
@@ -151,7 +151,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   async isolated<T>(
     { runId, token, from }: NewCluster,
     use: (registers: MetaStore) => Promise<T>,
-  ): Promise<{ readonly value: T; readonly clusterId: string; readonly savedAs: string }> {
+  ): Promise<Isolated<T>> {
     await this.#work.sweepOnce();
     const run = this.#work.run(runId);
     const [dataDir, seed] = [join(run.dir, 'isolated'), seedDir(run)];
@@ -183,19 +183,12 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return { value, clusterId: token, savedAs: seed };
   }
 
-  async open({
-    first,
-    runId,
-    clusterId,
-  }: NewCluster & { readonly clusterId: string }): Promise<StartedMember> {
-    return await this.add(first, { runId, clusterId, through: [] });
+  open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember> {
+    return this.add(cluster.first, { ...cluster, through: [] });
   }
 
   /** No member serves until a majority has been replaced, so this waits only from then on. */
-  async add(
-    member: MemberConfig,
-    to: { readonly runId: string; readonly clusterId: string; readonly through: readonly MemberConfig[] },
-  ): Promise<StartedMember> {
+  async add(member: MemberConfig, to: Joined): Promise<StartedMember> {
     const run = this.#work.run(to.runId);
     const replaced = [...to.through, member];
     const findWaiting = async () =>
@@ -255,15 +248,11 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       const token = await attempt(() => session.get(TOKEN_PATH), 'unavailable');
       if (isPortError(token)) return alone;
       const clusterId = token?.data.toString() ?? 'original';
-      if (status.state === 'undisclosed') return { ...member, peers, state: 'serves', clusterId };
+      const serving = { ...member, peers, state: 'serves', clusterId } as const;
+      if (status.state === 'undisclosed') return serving;
       const isDetached = status.mode === 'standalone' && this.members.length > 1;
-      return {
-        ...member,
-        peers,
-        state: 'serves',
-        clusterId: isDetached ? `standalone-${member.peerUrl}` : clusterId,
-        revision: String(status.zxid),
-      };
+      const revision = String(status.zxid);
+      return { ...serving, ...(isDetached && { clusterId: `standalone-${member.peerUrl}` }), revision };
     } finally {
       await session.close();
     }

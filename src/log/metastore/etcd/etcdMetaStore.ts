@@ -1,5 +1,5 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
-import { orDamaged, PortError } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
@@ -12,20 +12,16 @@ import {
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { holds } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';
-import { EtcdGateway, type GatewayOptions } from './gateway.ts';
+import { EtcdGateway, type GatewayOptions, MAX_REQUEST_BYTES } from './gateway.ts';
 import { checkHealth } from './health.ts';
-import { type Before, EtcdRegisters, type Written } from './registers.ts';
+import { EtcdRegisters, type Written } from './registers.ts';
 
 export interface EtcdMetaStoreOptions extends GatewayOptions {
   /** Every key starts with this prefix and a slash. The prefix must start with a slash and must not end with one. */
   readonly prefix: string;
   readonly clusterId?: ClusterId;
-  /** etcd's `--max-request-bytes`, if it differs from the default. */
-  readonly maxRequestBytes?: number;
 }
 
-/** etcd's default limit of a request. */
-const MAX_REQUEST_BYTES = 1_572_864;
 /** The overhead of a request beyond its value: keys, comparisons and framing. */
 const AROUND_BYTES = 8 * 1024;
 /** Room for the next segment, and for the few pages by which the probe itself may grow etcd's database. */
@@ -34,13 +30,11 @@ const QUOTA_MARGIN_BYTES = 32 * 1024;
 /** Registers in etcd (3.4 and later), over its JSON gateway: one key for each log. See docs/formats.md. */
 export class EtcdMetaStore implements MetaStore {
   readonly description;
-  readonly #options: EtcdMetaStoreOptions;
   readonly #limit: RegisterLimit;
   readonly #gateway: EtcdGateway;
   readonly #registers: EtcdRegisters;
 
   constructor(options: EtcdMetaStoreOptions) {
-    this.#options = options;
     this.#limit = { of: 'etcd', bytes: (options.maxRequestBytes ?? MAX_REQUEST_BYTES) - AROUND_BYTES };
     this.description = { kind: 'etcd', endpoints: options.endpoints, registerLimit: this.#limit };
     this.#gateway = new EtcdGateway(options);
@@ -71,7 +65,7 @@ export class EtcdMetaStore implements MetaStore {
   ): Promise<CompareAndSetOutcome> {
     const text = encodeWithin(this.#limit, logId, chain);
     const sizeBytes = Buffer.byteLength(text);
-    this.#registers.assertBelongs(chain.clusterId, this.#options.clusterId);
+    this.#registers.assertBelongs(chain.clusterId);
     if (sizeBytes > this.#limit.bytes)
       throw tooLarge(this.#limit, logId, sizeBytes, `the limit is ${this.#limit.bytes}`);
     try {
@@ -89,9 +83,9 @@ export class EtcdMetaStore implements MetaStore {
   proveWritable(logId: LogId, planned?: Chain): Promise<void> {
     return translated(`prove writable ${logId}`, async () => {
       const { written, cluster } = await this.#registers.readForChange(logId);
-      this.#registers.checkCluster(cluster, this.#options.clusterId);
+      this.#registers.checkCluster(cluster);
       // Measure the value that this version would write. An earlier release may have stored a much larger one.
-      const chain = planned ?? sound(this.#registers, logId, written);
+      const chain = planned ?? this.#registers.decodeIntact(logId, written);
       if (chain !== undefined) assertRoom(chain, this.#limit, 'The register was not changed.');
       const sizeBytes = chain === undefined ? 0 : Buffer.byteLength(encodeWithin(this.#limit, logId, chain));
       const marginBytes = Math.min(QUOTA_MARGIN_BYTES, requiredRoom(this.#limit));
@@ -112,7 +106,7 @@ export class EtcdMetaStore implements MetaStore {
         const written = await registers.writtenAt(logId, revision);
         return revision === revisions.at(-1)
           ? registers.decode(logId, written)
-          : sound(registers, logId, written);
+          : registers.decodeIntact(logId, written);
       });
       // Skip a value that is damaged, or that was compacted after it was listed.
       if (chain !== undefined) yield chain;
@@ -120,7 +114,7 @@ export class EtcdMetaStore implements MetaStore {
   }
 
   health(): Promise<MetaStoreHealth> {
-    return checkHealth(this.#gateway, this.#options.endpoints, () => this.list());
+    return checkHealth(this.#gateway, this.description.endpoints, () => this.list());
   }
 
   async close(): Promise<void> {
@@ -131,15 +125,6 @@ export class EtcdMetaStore implements MetaStore {
   #throwIfTooLarge(error: unknown, logId: LogId, sizeBytes: number): void {
     if (error instanceof EtcdError && error.reason === 'tooLarge')
       throw tooLarge(this.#limit, logId, sizeBytes, 'etcd refused it');
-  }
-}
-
-/** Decodes a value, and treats a damaged one as absent. */
-function sound(registers: EtcdRegisters, logId: LogId, written: Written | undefined): Chain | undefined {
-  try {
-    return registers.decode(logId, written);
-  } catch (error) {
-    return orDamaged(error);
   }
 }
 
@@ -155,7 +140,7 @@ async function revisionsAfter(
   const revisions: bigint[] = [];
   let later = 0;
   for await (const written of registers.newestFirst(logId)) {
-    const chain = after && sound(registers, logId, written);
+    const chain = after && registers.decodeIntact(logId, written);
     if (chain !== undefined && holds(chain, after)) return revisions.reverse();
     revisions.push(written.place);
     if (after === undefined || (chain !== undefined && compareMoments(chain, after) >= 0))
@@ -189,45 +174,22 @@ async function compareAndSet(
     registers.checkCluster(before.cluster, chain.clusterId);
     const current =
       expected === undefined
-        ? sound(registers, logId, before.written)
+        ? registers.decodeIntact(logId, before.written)
         : registers.decode(logId, before.written);
     if (!holds(current, expected)) return { outcome: 'conflict', current };
-    const isWritten = await send(registers, before, chain, text);
-    if (typeof isWritten !== 'boolean') return isWritten;
-    if (isWritten) return { outcome: 'installed' };
+    try {
+      if (await registers.change(before, chain, text)) return { outcome: 'installed' };
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.effect === 'notDone') throw error;
+      const since = await writtenSince(registers, before.written, chain).catch(() => undefined);
+      if (since === undefined) throw translate(`compareAndSet ${logId}`, error, true);
+      return since === 'ours' ? { outcome: 'installed' } : { outcome: 'conflict', current: since };
+    }
   }
   throw new PortError('unavailable', {
     subject: `etcd compareAndSet ${logId}`,
     message: `the same value was rewritten concurrently ${TRIES} times`,
   });
-}
-
-async function send(
-  registers: EtcdRegisters,
-  before: Before,
-  chain: Chain,
-  text: string,
-): Promise<boolean | CompareAndSetOutcome> {
-  try {
-    return await registers.change(before, chain, text);
-  } catch (error) {
-    if (!(error instanceof EtcdError) || error.effect === 'notDone') throw error;
-    return await settle(registers, before.written, chain, error);
-  }
-}
-
-async function settle(
-  registers: EtcdRegisters,
-  before: Written | undefined,
-  chain: Chain,
-  lost: EtcdError,
-): Promise<CompareAndSetOutcome> {
-  const { logId } = chain;
-  const subject = `compareAndSet ${logId}`;
-  const since = await writtenSince(registers, before, chain).catch(() => undefined);
-  if (since === 'ours') return { outcome: 'installed' };
-  if (since === undefined) throw translate(subject, lost, true);
-  return { outcome: 'conflict', current: since };
 }
 
 /**
@@ -242,7 +204,7 @@ async function writtenSince(
   const ours = identityOf(chain);
   let newest: Chain | undefined;
   for await (const written of registers.newestFirst(chain.logId)) {
-    const value = sound(registers, chain.logId, written);
+    const value = registers.decodeIntact(chain.logId, written);
     if (holds(value, ours)) return 'ours';
     if (before !== undefined && written.place <= before.place)
       return written.place === before.place && written.text === before.text ? newest : undefined;

@@ -1,18 +1,19 @@
 import { z } from 'zod';
+import { chunked } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import { inFillOrder } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStable } from '../../registerStore.ts';
+import { put, RANGE, TXN } from './batching.ts';
 import { translate, translated } from './failures.ts';
 import {
   type Compare,
   EtcdGateway,
   encodeText,
   type GatewayOptions,
+  MAX_REQUEST_BYTES,
   type Operation,
-  rangeRequest,
-  txnReply,
   txnRequest,
 } from './gateway.ts';
 import { checkHealth } from './health.ts';
@@ -22,28 +23,17 @@ const bytes = z
   .string()
   .default('')
   .transform((encoded) => new Uint8Array(Buffer.from(encoded, 'base64')));
-const pageReply = z.object({
-  kvs: z.array(z.object({ key: bytes, value: bytes })).default([]),
-  more: z.boolean().default(false),
-});
+const pageReply = z.object({ kvs: z.array(z.object({ value: bytes })).default([]) });
 const pairReply = z.object({
   responses: z.array(z.object({ response_range: pageReply })).default([]),
 });
-const RANGE = { path: '/v3/kv/range', request: rangeRequest, reply: pageReply };
 const READ_PAIR = { path: '/v3/kv/txn', request: txnRequest, reply: pairReply };
-const TXN = { path: '/v3/kv/txn', request: txnRequest, reply: txnReply };
 const PAGE = 5_000;
 /** By default etcd allows 128 operations in a transaction. Writing a register takes two. */
 const READ_AT_ONCE = 128;
 const FILL_AT_ONCE = 64;
-/** The default of etcd's `--max-request-bytes`. */
-const DEFAULT_REQUEST_BYTES = 1536 * 1024;
 /** An upper bound for the encoding of one register's comparison and two puts, apart from its name and value. */
 const OVERHEAD_BYTES = 512;
-
-interface RegisterStoreOptions extends GatewayOptions {
-  readonly maxRequestBytes?: number;
-}
 
 /**
  * Each register has a second key that holds its version as four little-endian bytes. One transaction writes both keys.
@@ -58,10 +48,10 @@ const PROBE = 'vlog-dr::probe';
  */
 export class EtcdRegisterStore implements RegisterStore {
   readonly description;
-  readonly #options: RegisterStoreOptions;
+  readonly #options: GatewayOptions;
   readonly #gateway: EtcdGateway;
 
-  constructor(options: RegisterStoreOptions) {
+  constructor(options: GatewayOptions) {
     this.#options = options;
     this.description = { kind: 'etcd', endpoints: options.endpoints };
     this.#gateway = new EtcdGateway(options);
@@ -89,7 +79,7 @@ export class EtcdRegisterStore implements RegisterStore {
     return translated('versions', async () => {
       const names = await this.#names();
       const found = new Map<string, number>();
-      for (const part of toChunks(names, READ_AT_ONCE)) {
+      for (const part of chunked(names, READ_AT_ONCE)) {
         const values = await this.#values(part.map((name) => `${name}${VERSION_SUFFIX}`));
         for (const [index, name] of part.entries()) found.set(name, versionIn(values[index]) ?? 0);
       }
@@ -115,7 +105,7 @@ export class EtcdRegisterStore implements RegisterStore {
         message: `the store is not empty: ${differs} holds a different value`,
       });
     const missing = inFillOrder(set).filter(([key]) => !there.has(key));
-    for (const part of toBatches(missing, this.#options.maxRequestBytes ?? DEFAULT_REQUEST_BYTES)) {
+    for (const part of toBatches(missing, this.#options.maxRequestBytes ?? MAX_REQUEST_BYTES)) {
       const compare = part.map(([key]) => buildGuard(key, undefined));
       const puts = part.flatMap(([key, value]) => buildPuts(key, value));
       if (await this.#change('fill', compare, puts)) continue;
@@ -130,12 +120,7 @@ export class EtcdRegisterStore implements RegisterStore {
     const key = encodeText(PROBE);
     // The comparison is never true, so the transaction writes the probe key through a majority and changes no register.
     const compare: Compare[] = [{ key, target: 'VERSION', result: 'LESS', version: '0' }];
-    await this.#change(
-      'prove writable',
-      compare,
-      [],
-      [{ request_put: { key, value: encodeText('a probe') } }],
-    );
+    await this.#change('prove writable', compare, [], [put(PROBE, 'a probe')]);
   }
 
   /** The number of etcd keys that these registers occupy, plus the probe key if `proveWritable` left one. */
@@ -185,10 +170,10 @@ export class EtcdRegisterStore implements RegisterStore {
         keys_only: true,
         limit: String(PAGE),
       });
-      for (const { key } of page.kvs) keys.add(Buffer.from(key).toString('utf8'));
+      for (const { key } of page.kvs) keys.add(key);
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) break;
-      from = `${Buffer.from(last.key).toString('utf8')}\0`;
+      from = `${last.key}\0`;
     }
     return [...keys].filter((key) => keys.has(`${key}${VERSION_SUFFIX}`));
   }
@@ -239,10 +224,4 @@ function toBatches<T extends readonly [string, RegisterValue]>(
     }
   }
   return batches;
-}
-
-function toChunks<T>(all: readonly T[], size: number): T[][] {
-  return Array.from({ length: Math.ceil(all.length / size) }, (_, index) =>
-    all.slice(index * size, (index + 1) * size),
-  );
 }

@@ -1,6 +1,7 @@
 import { Agent } from 'undici';
 import { z } from 'zod';
-import { decodeJson } from '../../../core/codec/chain.ts';
+import { decodeJson, parseJson } from '../../../core/codec/chain.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { retry } from '../../../system/retry.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
@@ -12,6 +13,8 @@ export interface GatewayOptions {
   /** All values are in PEM format. */
   readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
   readonly user?: { readonly name: string; readonly password: string };
+  /** etcd's `--max-request-bytes`, if it differs from the default. */
+  readonly maxRequestBytes?: number;
 }
 
 /** One kind of request: its path, and the schemas of the request and the response. */
@@ -19,11 +22,6 @@ export interface Call<Request, Reply> {
   readonly path: string;
   readonly request: z.ZodType<Request>;
   readonly reply: z.ZodType<Reply>;
-}
-
-interface Sent {
-  readonly path: string;
-  readonly body: string;
 }
 
 /** The largest response is a register with the gateway's encoding overhead, or a page of keys. */
@@ -44,7 +42,7 @@ export class EtcdGateway {
   /** The index of the endpoint to try first, normally the one that answered last. */
   #preferred = 0;
   /** All members accept the same token, whichever of them issued it. */
-  #token: { readonly issuer: string; readonly value: Promise<string> } | undefined;
+  #token: { readonly issuer: string; readonly value: Promise<{ token: string }> } | undefined;
 
   constructor(options: GatewayOptions) {
     this.#options = options;
@@ -203,35 +201,27 @@ export class EtcdGateway {
     call: Call<Request, Reply>,
     request: NoInfer<Request>,
   ): Promise<Reply> {
-    const sent = { path: call.path, body: encodeBody(call, request) };
-    try {
-      const { body } = await this.#send(endpoint, sent);
-      return decode(call, await body.text());
-    } catch (error) {
-      throw error instanceof EtcdError ? error : noAnswer(endpoint, error, this.#options.tls?.cert);
-    }
-  }
-
-  /** Renews an expired token once. etcd refused the request that carried it, so that request is safe to send again. */
-  async #send(endpoint: string, sent: Sent) {
+    const body = JSON.stringify(call.request.parse(request));
     const token = await this.#currentToken(endpoint);
     try {
-      return await this.#post(endpoint, sent, token);
+      return await this.#post(endpoint, call, body, token);
     } catch (error) {
+      // Renew an expired token once. etcd refused the request that carried it, so that request is safe to send again.
       if (token === undefined || !(error instanceof EtcdError) || error.reason !== 'tokenExpired')
         throw error;
       this.#token = undefined;
-      return await this.#post(endpoint, sent, await this.#currentToken(endpoint));
+      return await this.#post(endpoint, call, body, await this.#currentToken(endpoint));
     }
   }
 
   async #currentToken(endpoint: string): Promise<string | undefined> {
     const { user } = this.#options;
     if (user === undefined) return undefined;
-    this.#token ??= { issuer: endpoint, value: this.#authenticate(endpoint, user) };
+    const body = JSON.stringify(AUTHENTICATE.request.parse(user));
+    this.#token ??= { issuer: endpoint, value: this.#post(endpoint, AUTHENTICATE, body) };
     const token = this.#token;
     try {
-      return await token.value;
+      return (await token.value).token;
     } catch (error) {
       if (this.#token === token) this.#token = undefined;
       if (!(error instanceof EtcdError)) throw error;
@@ -242,27 +232,25 @@ export class EtcdGateway {
     }
   }
 
-  async #authenticate(endpoint: string, user: { name: string; password: string }): Promise<string> {
-    const call = { path: '/v3/auth/authenticate', request: authenticateRequest, reply: authenticateReply };
-    const { body } = await this.#post(endpoint, { path: call.path, body: encodeBody(call, user) });
-    return decode(call, await body.text()).token;
-  }
-
-  async #post(endpoint: string, { path, body }: Sent, token?: string) {
+  async #post<Reply>(endpoint: string, { path, reply }: Call<unknown, Reply>, body: string, token?: string) {
     try {
       const response = await this.#agent.request({
         origin: endpoint,
         path,
         method: 'POST',
-        headers: {
-          'content-type': 'application/json',
-          ...(token === undefined ? {} : { authorization: token }),
-        },
+        headers: { 'content-type': 'application/json', ...omitUndefined({ authorization: token }) },
         body,
         signal: AbortSignal.timeout(this.#options.requestTimeoutMs),
       });
-      if (response.statusCode === 200) return response;
-      throw refusal(response.statusCode, `${endpoint}: ${parseMessage(await response.body.text())}`);
+      const text = await response.body.text();
+      if (response.statusCode !== 200) {
+        const message = parseJson(failureReply, text)?.message ?? text.slice(0, 200).trim();
+        throw refusal(response.statusCode, `${endpoint}: ${message}`);
+      }
+      const decoded = decodeJson(reply, text);
+      if (decoded.ok) return decoded.value;
+      const problem = `the reply to ${path} is not a valid etcd reply. ${decoded.problem}`;
+      throw new EtcdError('lost', 'unreachable', problem);
     } catch (error) {
       throw error instanceof EtcdError ? error : noAnswer(endpoint, error, this.#options.tls?.cert);
     }
@@ -277,25 +265,6 @@ function isSpecific(error: unknown): boolean {
 /** Whether the error concerns the request itself, so that any other member would return it too. */
 function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
   return reason === 'compacted' || reason === 'tooLarge' || (reason === 'full' && effect === 'notDone');
-}
-
-function encodeBody<Request>(call: Call<Request, unknown>, request: Request): string {
-  return JSON.stringify(call.request.parse(request));
-}
-
-function decode<Reply>(call: Call<unknown, Reply>, text: string): Reply {
-  const decoded = decodeJson(call.reply, text);
-  if (decoded.ok) return decoded.value;
-  throw new EtcdError(
-    'lost',
-    'unreachable',
-    `the reply to ${call.path} is not a valid etcd reply. ${decoded.problem}`,
-  );
-}
-
-function parseMessage(body: string): string {
-  const decoded = decodeJson(failureReply, body);
-  return decoded.ok ? decoded.value.message : body.slice(0, 200).trim();
 }
 
 /**
@@ -332,7 +301,6 @@ export const txnRequest = z.strictObject({
 export type Compare = z.infer<typeof compare>;
 export type Operation = z.infer<typeof operation>;
 
-const authenticateRequest = z.strictObject({ name: z.string(), password: z.string() });
 export const emptyRequest = z.strictObject({});
 
 /** etcd encodes 64-bit numbers as strings, and omits those that are zero. */
@@ -355,7 +323,11 @@ export const txnReply = z.object({
   succeeded: z.boolean().default(false),
   responses: z.array(z.object({ response_range: rangeReply.exactOptional() })).default([]),
 });
-const authenticateReply = z.object({ token: z.string().min(1) });
+const AUTHENTICATE = {
+  path: '/v3/auth/authenticate',
+  request: z.strictObject({ name: z.string(), password: z.string() }),
+  reply: z.object({ token: z.string().min(1) }),
+};
 export const statusReply = z.object({
   header: z.object({ cluster_id: z.string(), member_id: z.string(), revision: number }),
   version: z.string(),
@@ -368,21 +340,23 @@ export const statusReply = z.object({
   dbSizeQuota: number,
 });
 export type Status = z.infer<typeof statusReply>;
-const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };
+export const STATUS = { path: '/v3/maintenance/status', request: emptyRequest, reply: statusReply };
 const IDENTITY = { path: '/v3/kv/txn', request: txnRequest, reply: statusReply.pick({ header: true }) };
-export const memberListReply = z.object({
-  members: z
-    .array(
-      z.object({
-        ID: z.string(),
-        name: z.string().default(''),
-        clientURLs: z.array(z.string()).default([]),
-        isLearner: z.boolean().default(false),
-      }),
-    )
-    .default([]),
+const listedMember = z.object({
+  ID: z.string(),
+  name: z.string().default(''),
+  clientURLs: z.array(z.string()).default([]),
+  peerURLs: z.array(z.string()).default([]),
+  isLearner: z.boolean().default(false),
 });
+export type ListedMember = z.infer<typeof listedMember>;
+
+const memberListReply = z.object({ members: z.array(listedMember).default([]) });
+export const MEMBERS = { path: '/v3/cluster/member/list', request: emptyRequest, reply: memberListReply };
 /** etcd 3.4 sends `error`, `message` and `code`; 3.5 sends only the last two. */
 const failureReply = z.object({ message: z.string() });
 
 export const encodeText = (plain: string): string => Buffer.from(plain, 'utf8').toString('base64');
+
+/** etcd's default limit of a request. */
+export const MAX_REQUEST_BYTES = 1_572_864;

@@ -1,16 +1,12 @@
-import type { z } from 'zod';
 import { messageOf } from '../../../core/errors.ts';
 import type { Room } from '../../../core/logletState.ts';
 import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { isFromLearner } from './failures.ts';
-import { type EtcdGateway, emptyRequest, memberListReply, type Status } from './gateway.ts';
-
-const MEMBERS = { path: '/v3/cluster/member/list', request: emptyRequest, reply: memberListReply };
+import { type EtcdGateway, type ListedMember, MEMBERS, type Status } from './gateway.ts';
 
 type Member = MetaStoreHealth['members'][number];
-type ListedMember = z.infer<typeof memberListReply>['members'][number];
 
 interface Answer extends Omit<Member, 'id'> {
   /** etcd's own id of the member; absent when it did not answer. */
@@ -26,10 +22,7 @@ export async function checkHealth(
 ): Promise<MetaStoreHealth> {
   const [configured, problem] = await Promise.all([
     Promise.all(endpoints.map((endpoint) => ask(gateway, endpoint))),
-    read().then(
-      () => undefined,
-      (error: unknown) => messageOf(error),
-    ),
+    read().then(() => undefined, messageOf),
   ]);
   const listed = await listMembers(gateway, configured);
   const others = await Promise.all(

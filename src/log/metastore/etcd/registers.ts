@@ -1,8 +1,8 @@
 import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
-import { decodeJson, decodeRegister, metaStoreIdentitySchema } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
-import { DrError, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { RegisterCodec } from '../registerCodec.ts';
 import { EtcdBatches, RANGE } from './batching.ts';
 import { EtcdError } from './failures.ts';
 import { type Compare, type EtcdGateway, encodeText, type KeyValue } from './gateway.ts';
@@ -44,19 +44,19 @@ function keysUnder(prefix: string) {
  * Accesses the keys of one cluster's registers. Reads are linearizable. Throws `EtcdError` if a request fails, and
  * other errors if a value is invalid.
  */
-export class EtcdRegisters {
+export class EtcdRegisters extends RegisterCodec<Written> {
   readonly keys: Keys;
   readonly #gateway: EtcdGateway;
   readonly #batches: EtcdBatches;
-  readonly #clusterId: ClusterId | undefined;
   /** The change in progress that also writes the cluster key. */
   #firstChange: Promise<boolean> | undefined;
 
   constructor(gateway: EtcdGateway, prefix: string, clusterId: ClusterId | undefined) {
+    const keys = keysUnder(prefix);
+    super({ ...keys, kind: 'etcd', hint: 'Check `metaStore.prefix` and `cluster.id`.' }, clusterId);
     this.#gateway = gateway;
-    this.keys = keysUnder(prefix);
+    this.keys = keys;
     this.#batches = new EtcdBatches(gateway, this.keys.probe);
-    this.#clusterId = clusterId;
   }
 
   /**
@@ -117,10 +117,8 @@ export class EtcdRegisters {
     const puts: [string, string][] = [
       [register(logId), text],
       [identity(logId), identityText(identityOf(chain))],
-      ...(before.cluster === undefined
-        ? [[cluster, toJson({ schemaVersion: 1, clusterId })] satisfies [string, string]]
-        : []),
     ];
+    if (before.cluster === undefined) puts.push([cluster, toJson({ schemaVersion: 1, clusterId })]);
     return this.#batches.change({
       compare: [
         { key, target: 'MOD', result: 'EQUAL', mod_revision: place },
@@ -159,19 +157,8 @@ export class EtcdRegisters {
     }
   }
 
-  decode(logId: LogId, written: Written): Chain;
-  decode(logId: LogId, written: Written | undefined): Chain | undefined;
-  decode(logId: LogId, written: Written | undefined): Chain | undefined {
-    if (written === undefined) return undefined;
-    const decoded = decodeRegister(logId, written.text);
-    if (!decoded.ok && decoded.isUnknownVersion) throw new UnknownVersion(`etcd register ${logId}`);
-    if (!decoded.ok)
-      throw new PortError('corrupt', {
-        subject: `etcd register ${logId}`,
-        message: `the value of ${this.keys.register(logId)} at revision ${written.place} is damaged. ${decoded.problem} It was not used or changed`,
-      });
-    this.assertBelongs(decoded.value.clusterId, this.#clusterId);
-    return decoded.value;
+  protected locate(logId: LogId, { place }: Written): string {
+    return `${this.keys.register(logId)} at revision ${place}`;
   }
 
   /**
@@ -179,31 +166,7 @@ export class EtcdRegisters {
    */
   async assertOurs(): Promise<void> {
     const { kvs } = await this.#gateway.read(RANGE, { key: encodeText(this.keys.cluster) });
-    this.checkCluster(kvs[0]?.value, this.#clusterId);
-  }
-
-  /** `text` is the value of the cluster key. */
-  checkCluster(text: string | undefined, asked: ClusterId | undefined): void {
-    if (text === undefined) return;
-    const held = decodeJson(metaStoreIdentitySchema, text);
-    if (held.ok) {
-      this.assertBelongs(held.value.clusterId, asked);
-      return;
-    }
-    throw new PortError('corrupt', {
-      subject: 'etcd',
-      message: `${this.keys.cluster} is damaged. ${held.problem} The registers were not touched`,
-    });
-  }
-
-  assertBelongs(held: ClusterId, asked: ClusterId | undefined): void {
-    if (asked === undefined || held === asked) return;
-    throw new DrError('E_WRONG_CLUSTER', {
-      message: `The registers under ${this.keys.logs} in etcd belong to cluster ${held}, not to ${asked}.`,
-      effect: NOTHING_WRITTEN,
-      hint: 'Check `metaStore.prefix` and `cluster.id`.',
-      context: { held, asked },
-    });
+    this.checkCluster(kvs[0]?.value);
   }
 
   #parseLogId(key: string): LogId {

@@ -1,4 +1,6 @@
 import { DrError } from '../../../core/errors.ts';
+import { waitAtMost } from '../../../system/hedge.ts';
+import { systemClock } from '../../../system/machine.ts';
 
 /** After the first answer, slower endpoints get this long. A hung member must not delay every write by a full timeout. */
 const GRACE_MS = 300;
@@ -56,11 +58,6 @@ export class SplitGuard {
       }
     });
     await Promise.any(answers).catch(() => undefined);
-    let timer: NodeJS.Timeout | undefined;
-    const grace = new Promise((resolve) => {
-      timer = setTimeout(resolve, GRACE_MS);
-    });
-    await Promise.race([Promise.allSettled(answers), grace]);
-    clearTimeout(timer);
+    await waitAtMost(systemClock, GRACE_MS, Promise.allSettled(answers));
   }
 }

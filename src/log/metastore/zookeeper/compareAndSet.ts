@@ -37,9 +37,7 @@ export async function compareAndSet(
     ]);
     const stored = await registers.read(logId);
     const current =
-      expected === undefined
-        ? registers.decodeIntact(logId, stored?.text)
-        : registers.decode(logId, stored?.text);
+      expected === undefined ? registers.decodeIntact(logId, stored) : registers.decode(logId, stored);
     if (!holds(current, expected)) return { outcome: 'conflict', current };
     if (!hasOwner || (stored === undefined && tries > 0))
       await prepare(() => registers.claim(chain.clusterId));

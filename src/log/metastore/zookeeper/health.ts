@@ -2,25 +2,23 @@ import { messageOf } from '../../../core/errors.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { formatServer, type ZooKeeperServer } from '../../zookeeper/address.ts';
 import type { ServerStatus } from '../../zookeeper/serverStatus.ts';
+import type { ZooKeeperSession } from '../../zookeeper/session.ts';
 
 type Member = MetaStoreHealth['members'][number];
 
 /** Asks every configured server for its state, and checks whether a linearizable read succeeds. */
 export async function checkHealth(
-  servers: readonly ZooKeeperServer[],
-  readStatus: (server: ZooKeeperServer) => Promise<ServerStatus>,
+  session: ZooKeeperSession,
   read: () => Promise<unknown>,
 ): Promise<MetaStoreHealth> {
   const [statuses, problem] = await Promise.all([
-    Promise.all(servers.map(async (server) => ({ server, status: await readStatus(server) }))),
+    session.readStatuses(),
     read().then(() => undefined, messageOf),
   ]);
   const members = statuses.map(({ server, status }) => describeMember(server, status, problem === undefined));
   if (problem !== undefined) return { health: 'lost', members };
-  return {
-    health: members.every(({ state, isVoter }) => state === 'ok' && isVoter !== false) ? 'ok' : 'degraded',
-    members,
-  };
+  const isWhole = members.every(({ state, isVoter }) => state === 'ok' && isVoter !== false);
+  return { health: isWhole ? 'ok' : 'degraded', members };
 }
 
 /**

@@ -1,16 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import type { Chain } from '../../../core/chain.ts';
-import {
-  decodeJson,
-  decodeRegister,
-  encodeRegister,
-  metaStoreIdentitySchema,
-} from '../../../core/codec/chain.ts';
+import { encodeRegister } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
-import { DrError, NOTHING_WRITTEN, orDamaged, PortError, UnknownVersion } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { once } from '../../../core/reconstruct/order.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import type { ZooKeeperSession } from '../../zookeeper/session.ts';
+import { RegisterCodec } from '../registerCodec.ts';
 
 /** The layout (docs/formats.md, "The `zookeeper` MetaStore"). Paths are relative to the path of the URL. */
 export const PATHS = {
@@ -45,13 +42,14 @@ const HISTORY = { values: 32, bytes: 512 * 1024 } as const;
 const MAX_PRUNED = 8;
 
 /** Accesses the znodes of one cluster's registers. Reads are linearizable only after `session.sync()`. */
-export class ZooKeeperRegisters {
+export class ZooKeeperRegisters extends RegisterCodec<Pick<Stored, 'text'>> {
   readonly session: ZooKeeperSession;
-  readonly #clusterId: ClusterId | undefined;
 
   constructor(session: ZooKeeperSession, clusterId: ClusterId | undefined) {
+    const { root } = session.address;
+    const hint = 'Check the path in `metaStore.url`, and `cluster.id`.';
+    super({ kind: 'zookeeper', logs: root + PATHS.logs, cluster: root + PATHS.cluster, hint }, clusterId);
     this.session = session;
-    this.#clusterId = clusterId;
   }
 
   async read(logId: LogId): Promise<Stored | undefined> {
@@ -71,7 +69,7 @@ export class ZooKeeperRegisters {
   /** Returns the copy in a receipt, or `undefined` if it was not written yet, is damaged, or has been pruned. */
   async readCopy(logId: LogId, receipt: Receipt): Promise<Chain | undefined> {
     const found = await this.session.get(PATHS.receipt(logId, receipt));
-    return this.decodeIntact(logId, found?.data.toString() || undefined);
+    return this.decodeIntact(logId, found?.data.length ? { text: found.data.toString() } : undefined);
   }
 
   /** The caller must know that the write of this receipt is committed. */
@@ -99,57 +97,19 @@ export class ZooKeeperRegisters {
     });
   }
 
-  decode(logId: LogId, text: string | undefined): Chain | undefined {
-    if (text === undefined) return undefined;
-    const decoded = decodeRegister(logId, text);
-    const subject = `zookeeper register ${logId}`;
-    if (!decoded.ok && decoded.isUnknownVersion) throw new UnknownVersion(subject);
-    if (!decoded.ok)
-      throw new PortError('corrupt', {
-        subject,
-        message: `the value of ${this.#describe(PATHS.register(logId))} is damaged. ${decoded.problem} It was not used or changed`,
-      });
-    this.assertBelongs(decoded.value.clusterId);
-    return decoded.value;
-  }
-
-  /** Like `decode`, but treats a damaged value as absent. */
-  decodeIntact(logId: LogId, text: string | undefined): Chain | undefined {
-    try {
-      return this.decode(logId, text);
-    } catch (error) {
-      return orDamaged(error);
-    }
+  protected locate(logId: LogId): string {
+    return this.#describe(PATHS.register(logId));
   }
 
   /** Throws if the registers belong to another cluster. Returns false if they have no owner yet. */
-  async checkOwner(asked = this.#clusterId): Promise<boolean> {
-    const found = await this.session.get(PATHS.cluster);
-    if (found === undefined) return false;
-    const owner = decodeJson(metaStoreIdentitySchema, found.data.toString());
-    if (!owner.ok)
-      throw new PortError('corrupt', {
-        subject: 'zookeeper',
-        message: `${this.#describe(PATHS.cluster)} is damaged. ${owner.problem} The registers were not touched`,
-      });
-    this.assertBelongs(owner.value.clusterId, asked);
-    return true;
+  async checkOwner(asked?: ClusterId): Promise<boolean> {
+    return this.checkCluster((await this.session.get(PATHS.cluster))?.data.toString(), asked);
   }
 
   /** Creates the parent of the registers, and records their owner unless they have one. It is idempotent. */
   async claim(clusterId: ClusterId): Promise<void> {
     await this.session.ensurePath(PATHS.logs);
     await this.session.create(PATHS.cluster, Buffer.from(toJson({ schemaVersion: 1, clusterId })));
-  }
-
-  assertBelongs(held: ClusterId, asked = this.#clusterId): void {
-    if (asked === undefined || held === asked) return;
-    throw new DrError('E_WRONG_CLUSTER', {
-      message: `The registers under ${this.#describe(PATHS.logs)} in ZooKeeper belong to cluster ${held}, not to ${asked}.`,
-      effect: NOTHING_WRITTEN,
-      hint: 'Check the path in `metaStore.url`, and `cluster.id`.',
-      context: { held, asked },
-    });
   }
 
   #describe(path: string): string {
@@ -161,11 +121,5 @@ export function newReceipt(version: number): Receipt {
   return { name: `${String(version).padStart(10, '0')}-${randomBytes(12).toString('hex')}`, version };
 }
 
-const copies = new WeakMap<Chain, string>();
-
 /** A copy always has the compact form. */
-function encodeCopy(chain: Chain): string {
-  const text = copies.get(chain) ?? encodeRegister(chain.logId, chain, 0);
-  copies.set(chain, text);
-  return text;
-}
+const encodeCopy = once((chain: Chain) => encodeRegister(chain.logId, chain, 0));

@@ -53,7 +53,7 @@ export class ZooKeeperMetaStore implements MetaStore {
 
   async get(logId: LogId): Promise<Chain | undefined> {
     await this.#session.sync();
-    return this.#registers.decode(logId, (await this.#registers.read(logId))?.text);
+    return this.#registers.decode(logId, await this.#registers.read(logId));
   }
 
   async list(): Promise<LogId[]> {
@@ -97,7 +97,7 @@ export class ZooKeeperMetaStore implements MetaStore {
   async proveWritable(logId: LogId, planned?: Chain): Promise<void> {
     await Promise.all([this.#splitGuard.assertOneCluster(), this.#session.sync()]);
     const [stored] = await Promise.all([this.#registers.read(logId), this.#registers.checkOwner()]);
-    const chain = planned ?? this.#registers.decodeIntact(logId, stored?.text);
+    const chain = planned ?? this.#registers.decodeIntact(logId, stored);
     if (chain !== undefined) assertRoom(chain, this.#limit, 'The register was not changed.');
     const sizeBytes = chain === undefined ? 0 : Buffer.byteLength(encodeWithin(this.#limit, logId, chain));
     if (stored === undefined) await prepare(() => this.#session.ensurePath(PATHS.logs));
@@ -115,7 +115,7 @@ export class ZooKeeperMetaStore implements MetaStore {
           'the server drops the connection on a request of that size',
         );
     }
-    this.#registers.decode(logId, stored?.text);
+    this.#registers.decode(logId, stored);
   }
 
   /** The history holds up to 32 values. See `Receipt`. */
@@ -128,24 +128,19 @@ export class ZooKeeperMetaStore implements MetaStore {
     const first = await indexAfter(after, past.length + 1, (index) => {
       const receipt = past[index];
       return receipt === undefined
-        ? registers.decodeIntact(logId, stored.text)
+        ? registers.decodeIntact(logId, stored)
         : registers.readCopy(logId, receipt);
     });
     for (const receipt of past.slice(first)) {
       const chain = await registers.readCopy(logId, receipt);
       if (chain !== undefined) yield chain;
     }
-    const current = registers.decode(logId, stored.text);
+    const current = registers.decode(logId, stored);
     if (current !== undefined && first <= past.length) yield current;
   }
 
   health(): Promise<MetaStoreHealth> {
-    const session = this.#session;
-    return checkHealth(
-      session.address.servers,
-      (server) => session.readStatus(server),
-      () => this.list(),
-    );
+    return checkHealth(this.#session, () => this.list());
   }
 
   async close(): Promise<void> {
