@@ -5,6 +5,7 @@ import { PortError } from './errors.ts';
 import type { ServerId } from './ids.ts';
 import { isEnsemble, isHosted, type StoreKind } from './logletKinds.ts';
 import { listed } from './logNames.ts';
+import { inflect } from './text.ts';
 
 /** The location of every ensemble. An ensemble spreads its own members over zones, so it belongs to none. */
 export const ENSEMBLE_LOCATION: Location = 'zookeeper';
@@ -25,7 +26,7 @@ export function describeSplit(members: readonly EnsembleMember[]): string | unde
   const inMode = (wanted: string) => members.flatMap(({ address, mode }) => (mode === wanted ? address : []));
   const [standalone, leaders] = [inMode('standalone'), inMode('leader')];
   if (members.length > 1 && standalone.length > 0)
-    return `${listed(standalone)} ${standalone.length === 1 ? 'runs' : 'run'} standalone, without the other members`;
+    return `${listed(standalone)} ${inflect(standalone.length, 'runs', 'run')} standalone, without the other members`;
   return leaders.length > 1 ? `${listed(leaders)} each lead an ensemble of their own` : undefined;
 }
 

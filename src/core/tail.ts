@@ -12,6 +12,7 @@ import {
   type Voter,
 } from './quorum.ts';
 import { replicaGroups } from './stripes.ts';
+import { inflect } from './text.ts';
 
 /**
  * The answer of a store about a loglet. The store is sealed, holds the descriptor, and has the storeId that the
@@ -239,5 +240,5 @@ export function contradictionText({ from, to, said, heldBy, lackedBy }: Contradi
   if (lackedBy.length === 0)
     return `${said} knows of acknowledged entries up to ${to} in ${of}, but the reachable servers hold entries only up to ${from}.`;
   const isOne = lackedBy.length === 1;
-  return `${listed(lackedBy)} ${isOne ? 'lacks' : 'lack'} entries ${from} to ${to} of ${of}. They were acknowledged, and ${listed(heldBy)} ${heldBy.length === 1 ? 'has' : 'have'} them. A disk may have been restored from an older copy. Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: without ${isOne ? 'it' : 'them'} the log can continue without loss.`;
+  return `${listed(lackedBy)} ${isOne ? 'lacks' : 'lack'} entries ${from} to ${to} of ${of}. They were acknowledged, and ${listed(heldBy)} ${inflect(heldBy.length, 'has', 'have')} them. A disk may have been restored from an older copy. Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: without ${isOne ? 'it' : 'them'} the log can continue without loss.`;
 }

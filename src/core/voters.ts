@@ -2,6 +2,7 @@ import type { MetaStoreHealth } from './codec/chain.ts';
 import { shellText } from './commandLine.ts';
 import { listed } from './logNames.ts';
 import { metaStoreTraits } from './metaStoreKinds.ts';
+import { inflect } from './text.ts';
 
 type Member = MetaStoreHealth['members'][number];
 
@@ -34,10 +35,10 @@ export function describeNonVoters({
   const voters = listVoters(members);
   const working = voters.filter(({ state }) => state === 'ok');
   const { nonVoter: role, promotionAdvice } = metaStoreTraits(kind);
-  const who = `${names(nonVoters)} ${nonVoters.length === 1 ? `is ${role[0]}` : `are ${role[1]}`} without a vote.`;
+  const who = `${names(nonVoters)} ${inflect(nonVoters.length, `is ${role[0]}`, `are ${role[1]}`)} without a vote.`;
   const needed = Math.floor(voters.length / 2) + 1;
   const margin = working.length === needed ? ', so the next failure stops the MetaStore' : '';
-  const count = `Only ${names(voters)} ${voters.length === 1 ? 'votes' : 'vote'}${margin}.`;
+  const count = `Only ${names(voters)} ${inflect(voters.length, 'votes', 'vote')}${margin}.`;
   return `${who} ${count} ${promotionAdvice ?? describePromotion(nonVoters, working)}`;
 }
 

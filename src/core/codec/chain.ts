@@ -190,7 +190,7 @@ export function decodeJson<T>(schema: z.ZodType<T>, text: string, knownVersion =
 }
 
 /** Like `decodeJson`, but returns `undefined` in place of the problem. */
-export function parseJson<T>(schema: z.ZodType<T>, text: string): T | undefined {
+export function tryDecodeJson<T>(schema: z.ZodType<T>, text: string): T | undefined {
   const decoded = decodeJson(schema, text);
   return decoded.ok ? decoded.value : undefined;
 }

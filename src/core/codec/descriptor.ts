@@ -5,7 +5,7 @@ import { UnknownVersion } from '../errors.ts';
 import type { LogletId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
 import type { CloseRecord, LogletState } from '../logletState.ts';
-import { decodeJson, parseJson, SHARED_PLACEMENT } from './chain.ts';
+import { decodeJson, SHARED_PLACEMENT, tryDecodeJson } from './chain.ts';
 import {
   generationSchema,
   logletIdSchema,
@@ -101,10 +101,10 @@ export class Descriptors {
    * `undefined` if the bytes are not a descriptor.
    */
   #decode(bytes: Uint8Array, digest: string): Descriptor | undefined {
-    if (sha256(bytes) !== digest) return parseJson(leanDescriptorSchema, utf8.decode(bytes));
+    if (sha256(bytes) !== digest) return tryDecodeJson(leanDescriptorSchema, utf8.decode(bytes));
     const known = this.#copies.get(digest)?.descriptor;
     if (known !== undefined) return known;
-    const descriptor = parseJson(leanDescriptorSchema, utf8.decode(bytes));
+    const descriptor = tryDecodeJson(leanDescriptorSchema, utf8.decode(bytes));
     // Bytes that match their digest and name a loglet are not damaged. They are a descriptor in a newer format.
     if (descriptor === undefined && decodeJson(anyDescriptorSchema, utf8.decode(bytes)).ok)
       throw new UnknownVersion('the descriptor of a loglet');

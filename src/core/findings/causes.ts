@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema } from '../codec/common.ts';
 import { commandOn, type NextCommand } from '../commandLine.ts';
-import { grouped } from '../compare.ts';
+import { grouped, omitUndefined } from '../compare.ts';
 import { listed, logsText } from '../logNames.ts';
 import { EXPLAINED, type Finding, type FindingCode } from './finding.ts';
 import { severityOf } from './findings.ts';
@@ -44,10 +44,7 @@ export type Cause = WithCommand<typeof causeSchema>;
 /** Groups findings by cause and keeps their order, worst first. A single finding keeps its own message. */
 export function groupByCause(findings: readonly Reported[]): Cause[] {
   const groups = grouped(findings, ({ severity, code }) => `${severity} ${code}`);
-  return [...groups.values()].flatMap((group) => {
-    const [first] = group;
-    return first === undefined ? [] : [toCause(first, group)];
-  });
+  return [...groups.values()].flatMap((group) => (group[0] ? toCause(group[0], group) : []));
 }
 
 function toCause(first: Reported, group: readonly Reported[]): Cause {
@@ -100,9 +97,6 @@ export function reportFinding(finding: Finding): ReportedFinding {
     message,
     playbook: finding.playbook ?? EXPLAINED[code].playbook ?? null,
     next: commandFor(finding),
-    ...(logId !== undefined && { logId }),
-    ...(logletId !== undefined && { logletId }),
-    ...(serverIds !== undefined && { servers: serverIds }),
-    ...(sides !== undefined && { sides }),
+    ...omitUndefined({ logId, logletId, servers: serverIds, sides }),
   };
 }

@@ -1,5 +1,6 @@
 import type { Chain } from '../chain.ts';
 import type { MetaStoreHealth } from '../codec/chain.ts';
+import { omitUndefined } from '../compare.ts';
 import type { EnsembleMember } from '../ensemble.ts';
 import type { AccessFailure, Observation, ObservedServer } from '../evidence.ts';
 import { compareGenerations, type Generation, greatestGeneration } from '../generation.ts';
@@ -69,18 +70,11 @@ export function deriveState(observed: ClusterObservation): ClusterState {
   const generation = greatestGeneration(generationsHeld(observation));
   const logs = logsIn(observation).map((logId) => deriveLogState(observation, logId));
   const retired = new Set(logs.flatMap((log) => log.rebuilt.retired));
-  const servers = new Map(
-    observation.servers.map((server) => [
-      server.serverId,
-      {
-        server,
-        state: serverState(server, {
-          generation,
-          isRetired: retired.size > 0 && isRetired(server, logs, retired),
-        }),
-      },
-    ]),
-  );
+  const servers = new Map<ServerId, ServerView>();
+  for (const server of observation.servers) {
+    const cluster = { generation, isRetired: retired.size > 0 && isRetired(server, logs, retired) };
+    servers.set(server.serverId, { server, state: serverState(server, cluster) });
+  }
   return { ...observed, ...(generation && { generation }), servers, logs };
 }
 
@@ -101,13 +95,7 @@ function deriveLogState(observation: Observation, logId: LogId): LogState {
   const tip = rebuilt.end?.tip;
   const last = tip && lastLoglet(tip, serversById(observation));
   const snapshot = newestSnapshot(chainsOf(observation, logId));
-  return {
-    logId,
-    ...(register && { register }),
-    rebuilt,
-    ...(last && { last }),
-    ...(snapshot && { snapshot }),
-  };
+  return { logId, rebuilt, ...omitUndefined({ register, last, snapshot }) };
 }
 
 /**

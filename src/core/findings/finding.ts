@@ -26,7 +26,7 @@ export interface Finding extends Subject {
 }
 
 /** A check is pure, and independent of all other checks. */
-export type Check = (state: ClusterState) => Finding[];
+export type Check = (state: ClusterState) => Finding | Finding[];
 
 interface Subject {
   readonly logId?: LogId;

@@ -299,10 +299,7 @@ function place(
   while (need.there.length + chosen.length < need.wanted) {
     const [next] = candidates
       .filter((one) => !chosen.includes(one))
-      .sort(
-        (a, b) =>
-          inZone(a.location) - inZone(b.location) || load(a) - load(b) || (a.serverId < b.serverId ? -1 : 1),
-      );
+      .sort((a, b) => inZone(a.location) - inZone(b.location) || load(a) - load(b) || byServer(a, b));
     if (next === undefined) break;
     chosen.push(next);
     need.held.set(next.serverId, load(next) + 1);

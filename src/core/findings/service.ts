@@ -3,6 +3,7 @@ import type { Position } from '../ids.ts';
 import { capital, logsText } from '../logNames.ts';
 import type { Loss } from '../reconstruct/loss.ts';
 import { joined } from '../reconstruct/segments.ts';
+import { inflect } from '../text.ts';
 import type { LogState } from './clusterState.ts';
 import { NOT_EXAMINED } from './lastLoglet.ts';
 
@@ -64,7 +65,7 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
   if (!isReadable(log))
     return isWhole(log) ? `${takes}. It is empty.` : `${takes}, and none of its entries can be read.`;
   const gaps = segments.flatMap(({ missing }) => missing).length;
-  const except = gaps === 0 ? '' : `, except for ${gaps === 1 ? 'one gap' : `${gaps} gaps`}`;
+  const except = gaps === 0 ? '' : `, except for ${inflect(gaps, 'one gap', `${gaps} gaps`)}`;
   const isForked = findings.some((one) => one.code === 'FORK' && one.logId === logId);
   const where = isForked
     ? 'The other side of the fork has entries, too.'
@@ -92,7 +93,7 @@ function describeAppends(logs: readonly ServedLog[]): string {
   if (stuck.length === 0) return all;
   if (stuck.length === logs.length) return none;
   const others = logs.length - stuck.length;
-  return `${capital(logsText(stuck))} ${stuck.length === 1 ? 'takes' : 'take'} no appends; the other ${others === 1 ? 'one does' : `${others} do`}.`;
+  return `${capital(logsText(stuck))} ${inflect(stuck.length, 'takes', 'take')} no appends; the other ${inflect(others, 'one does', `${others} do`)}.`;
 }
 
 function ofMany(logs: readonly ServedLog[]): string[] {
@@ -128,10 +129,8 @@ function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
  */
 export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
-  const [gone, silent] = [
-    gaps.filter((gap) => gap.wouldReturn.length === 0),
-    gaps.filter((gap) => gap.wouldReturn.length > 0),
-  ];
+  const gone = gaps.flatMap(({ from, to, wouldReturn }) => (wouldReturn.length === 0 ? { from, to } : []));
+  const silent = gaps.flatMap(({ from, to, wouldReturn }) => (wouldReturn.length > 0 ? { from, to } : []));
   const last = rebuilt.end?.last;
   const beyond =
     register === undefined
@@ -143,13 +142,8 @@ export function lossNow({ register, rebuilt }: LogState, known: Position | undef
   const rolledBack = found === undefined ? [] : [{ from: found }];
   const forked = rebuilt.branching.forks.flat().map(({ start }) => ({ from: start }));
   return {
-    lost: joined(gone.map(({ from, to }) => ({ from, to }))),
-    possiblyLost: joined([
-      ...silent.map(({ from, to }) => ({ from, to })),
-      ...beyond,
-      ...rolledBack,
-      ...forked,
-    ]),
+    lost: joined(gone),
+    possiblyLost: joined([...silent, ...beyond, ...rolledBack, ...forked]),
     unknownOutcomeResolved: above(known, rebuilt.loss.unknownOutcomeResolved),
   };
 }

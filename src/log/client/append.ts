@@ -3,6 +3,7 @@ import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { separateStripes } from '../../core/stripes.ts';
+import { inflect } from '../../core/text.ts';
 import { openLoglet } from '../loglets/kinds.ts';
 import type { AppendOutcome, Refusal } from '../logServer.ts';
 import { type LogContext, pause } from './context.ts';
@@ -194,7 +195,7 @@ function acknowledged(from: Position, count: number): Placed[] {
 function none(ctx: LogContext, tried: Exclude<Tried, { tried: 'acknowledged' }>, count: number): Placed[] {
   const cause = tried.tried === 'refused' ? tried.cause : undefined;
   const error = new DrError('E_APPEND_FAILED', {
-    message: `${count === 1 ? '1 entry is' : `${count} entries are`} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
+    message: `${inflect(count, '1 entry is', `${count} entries are`)} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
     ...(cause instanceof DrError && { hint: cause.hint }),
     ...(cause instanceof EnsembleSplit && cause.hint !== undefined && { hint: cause.hint }),
     context: { count },

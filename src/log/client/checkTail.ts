@@ -2,6 +2,7 @@ import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/cha
 import { DrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
 import { foreseenAtSeal, inferTail, tailAnswer } from '../../core/tail.ts';
+import { inflect } from '../../core/text.ts';
 import { describeReplies } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import { type LogContext, pause } from './context.ts';
@@ -108,7 +109,7 @@ export function unreadText(logId: string, { from, to, servers }: Unread): string
   const who =
     servers.length === 0
       ? 'The next reconfiguration will determine their outcome.'
-      : `${servers.join(', ')} may have them, but ${servers.length === 1 ? 'does' : 'do'} not respond with the data.`;
+      : `${servers.join(', ')} may have them, but ${inflect(servers.length, 'does', 'do')} not respond with the data.`;
   return `Log ${logId} was not read to its end: positions ${what} cannot be read now. ${who}`;
 }
 

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { parseJson } from '../../core/codec/chain.ts';
+import { tryDecodeJson } from '../../core/codec/chain.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { messageOf, NotOffered, PortError } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
@@ -181,7 +181,7 @@ export function assertAnswered(call: Call, reply: Reply): Reply {
 
 /** Converts an error response into a `PortError`. */
 function refused(call: Call, status: number, text: string): PortError {
-  const reason = parseJson(errorBodySchema, text)?.error;
+  const reason = tryDecodeJson(errorBodySchema, text)?.error;
   const { subject } = call;
   const message = reason?.message ?? `answered ${status} without an explanation, so it is not a LogServer`;
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });

@@ -2,6 +2,7 @@ import { nextCommand } from '../../commandLine.ts';
 import type { AccessFailure, ObservedServer } from '../../evidence.ts';
 import { listed } from '../../logNames.ts';
 import type { Check, Finding } from '../finding.ts';
+import { eachServer } from './each.ts';
 
 const ADVICE: Readonly<Record<AccessFailure, string>> = {
   credentials: 'Check the token or password, and its role.',
@@ -17,18 +18,10 @@ export function findAccessProblem({ serverId, answer }: ObservedServer): Finding
   const { accessFailure, sighting, detail } = answer;
   const serverIds = [serverId];
   const unexamined = 'Its copies were not examined.';
-  if (accessFailure === 'credentials')
-    return {
-      code: 'CREDENTIALS_REFUSED',
-      serverIds,
-      message: `${serverId} is running, but rejects this machine's credentials (${detail}). ${unexamined} ${ADVICE.credentials}`,
-    };
-  if (accessFailure === 'tls')
-    return {
-      code: 'TLS_FAILED',
-      serverIds,
-      message: `The TLS handshake with ${serverId} failed (${detail}). ${unexamined} ${ADVICE.tls}`,
-    };
+  if (accessFailure !== undefined) {
+    const message = `${describeFailure(accessFailure, serverId)} (${detail}). ${unexamined} ${ADVICE[accessFailure]}`;
+    return { code: accessFailure === 'tls' ? 'TLS_FAILED' : 'CREDENTIALS_REFUSED', serverIds, message };
+  }
   if (sighting === undefined) return undefined;
   return {
     code: 'SERVER_UNREACHABLE_FROM_HERE',
@@ -38,20 +31,19 @@ export function findAccessProblem({ serverId, answer }: ObservedServer): Finding
   };
 }
 
+function describeFailure(failure: AccessFailure, name: string, subject = name): string {
+  if (failure === 'tls') return `The TLS handshake with ${name} failed`;
+  return `${subject} is running, but rejects this machine's credentials`;
+}
+
 const metaStoreAccessFailed: Check = ({ observation, metaStore: { accessFailure, problem } }) => {
   if (observation.registerReadable || accessFailure === undefined) return [];
-  const cause =
-    accessFailure === 'tls'
-      ? 'The TLS handshake with the MetaStore failed'
-      : "The MetaStore is running, but rejects this machine's credentials";
+  const cause = describeFailure(accessFailure, 'the MetaStore', 'The MetaStore');
   const message = `${cause} (${problem}). Its chains were not examined. Do not rebuild it. ${ADVICE[accessFailure]}`;
-  return [{ code: 'METASTORE_ACCESS_FAILED', message }];
+  return { code: 'METASTORE_ACCESS_FAILED', message };
 };
 
 export const accessChecks: readonly Check[] = [
-  ({ servers }) =>
-    [...servers.values()].flatMap(
-      ({ server, state }) => (state === 'unreachable' && findAccessProblem(server)) || [],
-    ),
+  eachServer(({ server, state }) => (state === 'unreachable' && findAccessProblem(server)) || []),
   metaStoreAccessFailed,
 ];

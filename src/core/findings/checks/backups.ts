@@ -1,19 +1,15 @@
 import { versionsBehind } from '../../chain.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
+import { eachLog } from './each.ts';
 
-const backupBehind: Check = ({ logs }) =>
-  logs.flatMap(({ logId, register, snapshot }) => {
-    if (register === undefined || snapshot === undefined || versionsBehind(register, snapshot) === 0)
-      return [];
-    return [
-      {
-        code: 'BACKUP_BEHIND',
-        logId,
-        message: `The newest snapshot of log ${logId} is version ${snapshot.version}, but the register holds version ${register.version}. A recovery from the backup alone would miss the later changes.`,
-      },
-    ];
-  });
+const backupBehind = eachLog(({ logId, register, snapshot }) => {
+  if (register === undefined || snapshot === undefined || versionsBehind(register, snapshot) === 0) return [];
+  return {
+    code: 'BACKUP_BEHIND',
+    message: `The newest snapshot of log ${logId} is version ${snapshot.version}, but the register holds version ${register.version}. A recovery from the backup alone would miss the later changes.`,
+  };
+});
 
 const backupMissing: Check = ({ logs, repositoryUrl, observation }) => {
   if (repositoryUrl === undefined) {
@@ -23,17 +19,12 @@ const backupMissing: Check = ({ logs, repositoryUrl, observation }) => {
   }
   // If the repository did not answer, its contents are unknown. `repositoryUnreachable` reports that case.
   if (observation.rejected.some((one) => one.name === repositoryUrl)) return [];
-  return logs.flatMap(({ logId, snapshot, register }) =>
-    snapshot === undefined && register !== undefined
-      ? [
-          {
-            code: 'BACKUP_MISSING',
-            logId,
-            message: `${repositoryUrl} holds no snapshot of the chain of log ${logId}.`,
-          },
-        ]
-      : [],
-  );
+  const missing = logs.filter(({ snapshot, register }) => snapshot === undefined && register !== undefined);
+  return missing.map(({ logId }) => ({
+    code: 'BACKUP_MISSING',
+    logId,
+    message: `${repositoryUrl} holds no snapshot of the chain of log ${logId}.`,
+  }));
 };
 
 const repositoryUnreachable: Check = ({ observation, repositoryUrl }) =>
@@ -47,12 +38,10 @@ const repositoryUnreachable: Check = ({ observation, repositoryUrl }) =>
 const repositoryReadOnly: Check = ({ observation: { repository }, repositoryUrl }) =>
   repository?.readOnly === undefined
     ? []
-    : [
-        {
-          code: 'REPOSITORY_UNREACHABLE',
-          message: `The repository ${repositoryUrl} is readable, but rejects writes: ${repository.readOnly}. Until it accepts writes again, no backup is made, and logs that require a snapshot before activation cannot be reconfigured.`,
-        },
-      ];
+    : {
+        code: 'REPOSITORY_UNREACHABLE',
+        message: `The repository ${repositoryUrl} is readable, but rejects writes: ${repository.readOnly}. Until it accepts writes again, no backup is made, and logs that require a snapshot before activation cannot be reconfigured.`,
+      };
 
 const snapshotBroken: Check = ({ observation, repositoryUrl }) =>
   observation.rejected
@@ -83,20 +72,16 @@ export function unsignedText([first, ...others]: readonly { readonly name: strin
  * own finding, because it may be the right one and may come back. This check reports an unreachable repository only if
  * the log accepts no appends.
  */
-const wrongRepository: Check = (state) =>
-  state.logs.flatMap((log) => {
-    const { mode, repositoryId } = log.register?.snapshots ?? { mode: 'off' };
-    const there = describeRepository(state, log);
-    if (mode !== 'required' || repositoryId === undefined || there === undefined) return [];
-    if (repositoryId === state.observation.repository?.repositoryId) return [];
-    return [
-      {
-        code: 'WRONG_REPOSITORY',
-        logId: log.logId,
-        message: `Log ${log.logId} requires snapshots in repository ${repositoryId}, but ${there}. Without it the log cannot be reconfigured, so the loss of a server may stop appends. Bring the repository back. If it is permanently lost, release the log from this requirement.`,
-      },
-    ];
-  });
+const wrongRepository = eachLog((log, state) => {
+  const { mode, repositoryId } = log.register?.snapshots ?? { mode: 'off' };
+  const there = describeRepository(state, log);
+  if (mode !== 'required' || repositoryId === undefined || there === undefined) return [];
+  if (repositoryId === state.observation.repository?.repositoryId) return [];
+  return {
+    code: 'WRONG_REPOSITORY',
+    message: `Log ${log.logId} requires snapshots in repository ${repositoryId}, but ${there}. Without it the log cannot be reconfigured, so the loss of a server may stop appends. Bring the repository back. If it is permanently lost, release the log from this requirement.`,
+  };
+});
 
 function describeRepository(
   { observation, repositoryUrl }: ClusterState,

@@ -10,18 +10,17 @@ import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import { replicaGroups } from '../../stripes.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
-import type { LastLoglet } from '../lastLoglet.ts';
-import { NOT_EXAMINED } from '../lastLoglet.ts';
+import { type LastLoglet, NOT_EXAMINED } from '../lastLoglet.ts';
+import { eachLog } from './each.ts';
 
 /** Reports each log that accepts no appends, with the reason. */
-const notTaking: Check = (state) =>
-  state.logs.flatMap((log) => {
-    const { logId, last } = log;
-    if (last === undefined) return [];
-    const found = inTheWay(logId, last, hasPlace(log, state));
-    if (found === undefined) return [];
-    return [{ ...found, ...adviseEnsemble(log, state, found), logId, logletId: last.info.logletId }];
-  });
+const notTaking = eachLog((log, state) => {
+  const { logId, last } = log;
+  if (last === undefined) return [];
+  const found = inTheWay(logId, last, hasPlace(log, state));
+  if (found === undefined) return [];
+  return { ...found, ...adviseEnsemble(log, state, found), logletId: last.info.logletId };
+});
 
 /** Proposes the ensemble if the log can be sealed, but too few LogServers are reachable to continue it. */
 function adviseEnsemble(
@@ -89,20 +88,16 @@ function inTheWay(
   }
 }
 
-const successorImpossible: Check = (state) =>
-  state.logs.flatMap((log) => {
-    const { logId, register } = log;
-    if (register === undefined || hasPlace(log, state)) return [];
-    const left = placesIn(state).flatMap(({ serverId, kind }) => (kind === undefined ? serverId : []));
-    return [
-      {
-        code: 'SUCCESSOR_IMPOSSIBLE',
-        logId,
-        logletId: lastSegment(register).logletId,
-        message: `Log ${logId} cannot be reconfigured: its next loglet must be ${logServerRules(register.nextRules).map(describeRule).join(', or ')}, but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
-      },
-    ];
-  });
+const successorImpossible = eachLog((log, state) => {
+  const { logId, register } = log;
+  if (register === undefined || hasPlace(log, state)) return [];
+  const left = placesIn(state).flatMap(({ serverId, kind }) => (kind === undefined ? serverId : []));
+  return {
+    code: 'SUCCESSOR_IMPOSSIBLE',
+    logletId: lastSegment(register).logletId,
+    message: `Log ${logId} cannot be reconfigured: its next loglet must be ${logServerRules(register.nextRules).map(describeRule).join(', or ')}, but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
+  };
+});
 
 function hasPlace({ register }: LogState, state: ClusterState): boolean {
   return register === undefined || canContinue(register, placesIn(state));
@@ -122,26 +117,22 @@ function placesIn({ servers }: ClusterState): ObservedServer[] {
  * Reports a last loglet that one more loss would make unsealable. If members are missing, the finding is a warning. If
  * all are present, it is only informational, because the chosen policy provides no larger margin.
  */
-const logletOneLoss: Check = ({ logs, ensembleMembers }) =>
-  logs.flatMap(({ logId, last }) => {
-    if (last?.runningMargin.losses !== 1) return [];
-    // An ensemble is one store, but only a standalone ZooKeeper server is one machine.
-    if (isOnEnsemble(last.info) && ensembleMembers?.length !== 1) return [];
-    const { servers, zones } = last.runningMargin;
-    const or = zones.length > 0 ? `, or of zone ${listed(zones)}` : '';
-    const why =
-      last.missing.length > 0 ? ` (${listed(last.missing)} already missing)` : ' under its durability policy';
-    return [
-      {
-        code: 'LOGLET_ONE_LOSS_FROM_UNSEALABLE',
-        ...(last.missing.length === 0 && { severity: 'info' as const }),
-        logId,
-        logletId: last.info.logletId,
-        serverIds: servers,
-        message: `The loss of ${listed(servers)}${or} would make the last loglet of log ${logId} unsealable${why}.`,
-      },
-    ];
-  });
+const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
+  if (last?.runningMargin.losses !== 1) return [];
+  // An ensemble is one store, but only a standalone ZooKeeper server is one machine.
+  if (isOnEnsemble(last.info) && ensembleMembers?.length !== 1) return [];
+  const { servers, zones } = last.runningMargin;
+  const or = zones.length > 0 ? `, or of zone ${listed(zones)}` : '';
+  const why =
+    last.missing.length > 0 ? ` (${listed(last.missing)} already missing)` : ' under its durability policy';
+  return {
+    code: 'LOGLET_ONE_LOSS_FROM_UNSEALABLE',
+    ...(last.missing.length === 0 && { severity: 'info' as const }),
+    logletId: last.info.logletId,
+    serverIds: servers,
+    message: `The loss of ${listed(servers)}${or} would make the last loglet of log ${logId} unsealable${why}.`,
+  };
+});
 
 /**
  * Reports a last loglet with too few servers. The finding is a warning if the nodeset is below the log's own minimum
@@ -153,7 +144,7 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
     ({ state, server: { answer, kind } }) =>
       state === 'ok' && kind === undefined && answer.kind === 'answered' && answer.status.room === undefined,
   ).length;
-  return logs.flatMap(({ logId, register }): Finding[] => {
+  return logs.flatMap(({ logId, register }): Finding | [] => {
     if (register === undefined || isHosted(lastSegment(register))) return [];
     const { logletId, nodeset: all } = lastSegment(register);
     const groups = replicaGroups(all);
@@ -167,39 +158,33 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
     const wanted = isBelowMinimum
       ? `its minimum is ${minimum} servers`
       : `the configuration asks for ${nodesetSize} servers`;
-    return [
-      {
-        code: 'REPLICATION_TOO_LOW',
-        severity: isBelowMinimum ? 'warning' : 'info',
-        logId,
-        logletId,
-        next: nextCommand('reconfigure', logId),
-        message: `Log ${logId} stores ${groups.length > 1 ? 'one stripe' : 'new entries'} only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. A reconfiguration moves it to more servers.`,
-      },
-    ];
+    return {
+      code: 'REPLICATION_TOO_LOW',
+      severity: isBelowMinimum ? 'warning' : 'info',
+      logId,
+      logletId,
+      next: nextCommand('reconfigure', logId),
+      message: `Log ${logId} stores ${groups.length > 1 ? 'one stripe' : 'new entries'} only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. A reconfiguration moves it to more servers.`,
+    };
   });
 };
 
 /** Entries may have been acknowledged on the unreachable servers alone, so the end of the log is unknown. */
-const logletUnsealable: Check = ({ logs, servers }) =>
-  logs.flatMap(({ logId, last, register }) => {
-    if (last === undefined || last.runningMargin.sealable) return [];
-    // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is missing.
-    const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
-    if (inRegister?.loss !== undefined) return [];
-    if (isHosted(inRegister)) return [unsealableOnEnsemble(logId, last, servers)];
-    return [
-      {
-        code: 'LOGLET_UNSEALABLE',
-        logId,
-        logletId: last.info.logletId,
-        serverIds: last.missing,
-        // If a copy and the register survive, `seal` can record the loss without touching the other logs.
-        ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
-        message: `The last loglet of log ${logId} cannot be sealed, because the copies on ${listed(last.missing)} are unavailable and may be the only ones of some acknowledged entries. It can be sealed when one of these servers or groups returns: ${describeSets(last).join(', or ')}.`,
-      },
-    ];
-  });
+const logletUnsealable = eachLog(({ logId, last, register }, { servers }) => {
+  if (last === undefined || last.runningMargin.sealable) return [];
+  // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is missing.
+  const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
+  if (inRegister?.loss !== undefined) return [];
+  if (isHosted(inRegister)) return [unsealableOnEnsemble(logId, last, servers)];
+  return {
+    code: 'LOGLET_UNSEALABLE',
+    logletId: last.info.logletId,
+    serverIds: last.missing,
+    // If a copy and the register survive, `seal` can record the loss without touching the other logs.
+    ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
+    message: `The last loglet of log ${logId} cannot be sealed, because the copies on ${listed(last.missing)} are unavailable and may be the only ones of some acknowledged entries. It can be sealed when one of these servers or groups returns: ${describeSets(last).join(', or ')}.`,
+  };
+});
 
 /** An ensemble that has lost its quorum usually returns, so no recovery is proposed until it is known to be empty. */
 function unsealableOnEnsemble(

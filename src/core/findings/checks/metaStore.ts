@@ -2,17 +2,19 @@ import { nextCommand } from '../../commandLine.ts';
 import { listed } from '../../logNames.ts';
 import { metaStoreTraits } from '../../metaStoreKinds.ts';
 import { describeWaysForward, measureRegister } from '../../registerSize.ts';
+import { inflect, plural } from '../../text.ts';
 import { describeNonVoters, listVoters } from '../../voters.ts';
 import type { ClusterState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import { outdated } from '../outdated.ts';
+import { eachLog } from './each.ts';
 import { describeCompaction, findSplit } from './etcd.ts';
 
 const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   if (metaStore.health === 'lost' && observation.registerReadable) {
     const message =
       'The MetaStore answered one read and failed another. It may be electing a leader: run `vlog-dr assess` again.';
-    return [{ code: 'METASTORE_DEGRADED', message }];
+    return { code: 'METASTORE_DEGRADED', message };
   }
   if (metaStore.health !== 'degraded') return [];
   // etcd's own member list decides the size of the majority. The configuration may name members that were removed.
@@ -22,12 +24,12 @@ const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   const strays = metaStore.members.filter(({ isMember }) => isMember === false).map(({ id }) => id);
   const sentences = [
     gone.length > 0 &&
-      `The MetaStore is working, but ${listed(gone)} of its ${members.length} members ${gone.length === 1 ? 'is' : 'are'} unavailable. Another failure may stop it.`,
+      `The MetaStore is working, but ${listed(gone)} of its ${members.length} members ${inflect(gone.length, 'is', 'are')} unavailable. Another failure may stop it.`,
     strays.length > 0 &&
       `The configuration names ${listed(strays)}, but etcd's member list has only ${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
     describeNonVoters(metaStore),
   ];
-  return [{ code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') }];
+  return { code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') };
 };
 
 /** While the MetaStore is full, no remedy that changes a chain can work. */
@@ -51,47 +53,37 @@ export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 
 }
 
 /** Warns from half of the size limit on, which leaves time to raise the limit before a reconfiguration needs it. */
-const registerFilling: Check = ({ logs, observation: { registerLimit } }) =>
-  logs.flatMap(({ logId, register }) => {
-    const size = register && measureRegister(register, registerLimit);
-    if (register === undefined || size === undefined || registerLimit === undefined) return [];
-    const percent = Math.floor((100 * size.sizeBytes) / size.limitBytes);
-    const effect = size.isFull
-      ? 'The log cannot be reconfigured, so one failed server can stop its appends.'
-      : 'Once it is full, the log cannot be reconfigured.';
-    return [
-      {
-        code: 'REGISTER_FILLING',
-        logId,
-        ...(size.isFull && { severity: 'critical' as const }),
-        message: `The chain of log ${logId} has ${register.segments.length} segments, and takes ${percent}% of the ${size.limitBytes} bytes that the MetaStore accepts. ${effect} ${describeWaysForward(registerLimit)} Trimming the log also makes room.`,
-      },
-    ];
-  });
+const registerFilling = eachLog(({ logId, register }, { observation: { registerLimit } }) => {
+  const size = register && measureRegister(register, registerLimit);
+  if (register === undefined || size === undefined || registerLimit === undefined) return [];
+  const percent = Math.floor((100 * size.sizeBytes) / size.limitBytes);
+  const effect = size.isFull
+    ? 'The log cannot be reconfigured, so one failed server can stop its appends.'
+    : 'Once it is full, the log cannot be reconfigured.';
+  return {
+    code: 'REGISTER_FILLING',
+    ...(size.isFull && { severity: 'critical' as const }),
+    message: `The chain of log ${logId} has ${register.segments.length} segments, and takes ${percent}% of the ${size.limitBytes} bytes that the MetaStore accepts. ${effect} ${describeWaysForward(registerLimit)} Trimming the log also makes room.`,
+  };
+});
 
 /** An empty register for a log that once had a chain means a lost MetaStore, not a new log. */
-const metaStoreLost: Check = ({ observation, logs, unreadable }) => {
+const metaStoreLost = eachLog(({ logId, register, rebuilt, snapshot }, { observation, unreadable }) => {
   if (!observation.registerReadable) return [];
-  return logs.flatMap(({ logId, register, rebuilt, snapshot }) => {
-    const { path } = rebuilt.branching;
-    if (register !== undefined || path.length === 0 || unreadable.has(logId)) return [];
-    const exist =
-      path.length === 1 ? '1 segment of the log exists' : `${path.length} segments of the log exist`;
-    const { lost, possiblyLost } = rebuilt.loss;
-    const entries =
-      lost.length + possiblyLost.length === 0
-        ? 'No entries were lost with it. Do not create the log again.'
-        : 'The servers that answer may not hold all of its entries. Do not create the log again.';
-    return [
-      {
-        code: 'METASTORE_LOST',
-        logId,
-        ...(snapshot !== undefined && { playbook: 'metastore-lost-backup' }),
-        message: `The register of log ${logId} is empty, but ${exist}. Its chain can be rebuilt (verdict: ${rebuilt.verdict}). ${entries}`,
-      },
-    ];
-  });
-};
+  const { path } = rebuilt.branching;
+  if (register !== undefined || path.length === 0 || unreadable.has(logId)) return [];
+  const exist = `${plural(path.length, 'segment')} of the log ${inflect(path.length, 'exists', 'exist')}`;
+  const { lost, possiblyLost } = rebuilt.loss;
+  const entries =
+    lost.length + possiblyLost.length === 0
+      ? 'No entries were lost with it. Do not create the log again.'
+      : 'The servers that answer may not hold all of its entries. Do not create the log again.';
+  return {
+    code: 'METASTORE_LOST',
+    ...(snapshot !== undefined && { playbook: 'metastore-lost-backup' }),
+    message: `The register of log ${logId} is empty, but ${exist}. Its chain can be rebuilt (verdict: ${rebuilt.verdict}). ${entries}`,
+  };
+});
 
 /**
  * Reports a log of which only the trim point is left, because the MetaStore and the disks of all its servers were lost.
@@ -113,7 +105,7 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
         next: null,
         message: `${message} Use a different name for a replacement log, because positions of this log have already been assigned.`,
       };
-    const them = silent.length === 1 ? 'it' : 'them';
+    const them = inflect(silent.length, 'it', 'them');
     return {
       code: 'SEGMENT_UNREADABLE',
       logId,
@@ -127,11 +119,10 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
  * Reports a register that does not hold the newest chain of its log: a backup was restored over it, or a recovery did
  * not reach it.
  */
-const metaStoreStale: Check = ({ logs, observation }) =>
-  logs.flatMap(({ logId, register, rebuilt }) => {
-    const found = register && outdated(register, observation, rebuilt);
-    return found === undefined ? [] : [{ code: 'METASTORE_STALE', logId, message: found.message }];
-  });
+const metaStoreStale = eachLog(({ register, rebuilt }, { observation }) => {
+  const found = register && outdated(register, observation, rebuilt);
+  return found === undefined ? [] : [{ code: 'METASTORE_STALE', message: found.message }];
+});
 
 const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   if (observation.registerReadable || metaStore.accessFailure !== undefined) return [];
@@ -140,29 +131,25 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
   const { length } = voters;
   const { mayElectEmptyMembers, fullNoun } = metaStoreTraits(metaStore.kind);
   if (mayElectEmptyMembers && running.length > 0 && 2 * running.length <= length)
-    return [
-      {
-        code: 'METASTORE_UNREACHABLE',
-        next: nextCommand('force-new-cluster'),
-        message: `The ${fullNoun} has no quorum: of its ${length} members, only ${listed(running)} ${running.length === 1 ? 'answers' : 'answer'}. If the others can be started with their data, start them, and nothing is lost. Do not start them empty, because they could overwrite the surviving data. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
-      },
-    ];
+    return {
+      code: 'METASTORE_UNREACHABLE',
+      next: nextCommand('force-new-cluster'),
+      message: `The ${fullNoun} has no quorum: of its ${length} members, only ${listed(running)} ${inflect(running.length, 'answers', 'answer')}. If the others can be started with their data, start them, and nothing is lost. Do not start them empty, because they could overwrite the surviving data. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+    };
   const why = metaStore.problem === undefined ? '' : ` (${metaStore.problem})`;
   const nonVoters = metaStore.members.filter(({ isVoter }) => isVoter === false).map(({ id }) => id);
   const noVote =
     nonVoters.length === 0
       ? ''
-      : ` ${listed(nonVoters)} ${nonVoters.length === 1 ? 'has' : 'have'} no vote, and cannot help to form a majority.`;
-  return [
-    {
-      code: 'METASTORE_UNREACHABLE',
-      // A file MetaStore is one process with one directory, so the playbook for a lost majority does not apply.
-      ...(metaStore.kind === 'file' && {
-        playbook: isBackedUp(logs) ? 'metastore-lost-backup' : 'metastore-lost',
-      }),
-      message: `The MetaStore does not answer${why}.${noVote} If it is only stopped or has moved, start it or correct its address, and nothing is lost. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
-    },
-  ];
+      : ` ${listed(nonVoters)} ${inflect(nonVoters.length, 'has', 'have')} no vote, and cannot help to form a majority.`;
+  return {
+    code: 'METASTORE_UNREACHABLE',
+    // A file MetaStore is one process with one directory, so the playbook for a lost majority does not apply.
+    ...(metaStore.kind === 'file' && {
+      playbook: isBackedUp(logs) ? 'metastore-lost-backup' : 'metastore-lost',
+    }),
+    message: `The MetaStore does not answer${why}.${noVote} If it is only stopped or has moved, start it or correct its address, and nothing is lost. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+  };
 };
 
 function isBackedUp(logs: ClusterState['logs']): boolean {
@@ -173,7 +160,7 @@ const registerUnreadable: Check = ({ unreadable, logs }) =>
   [...unreadable].map(([logId, problem]) => ({
     code: 'REGISTER_UNREADABLE',
     logId,
-    ...(logs.some((log) => log.snapshot !== undefined) && { playbook: 'metastore-lost-backup' }),
+    ...(isBackedUp(logs) && { playbook: 'metastore-lost-backup' }),
     message: `The register of log ${logId} exists, but cannot be read (${problem}). Clients continue to append and read with their cached chain, but the log cannot be reconfigured.`,
   }));
 

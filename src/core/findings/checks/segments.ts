@@ -8,53 +8,44 @@ import { listed } from '../../logNames.ts';
 import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
 import { joined, type MissingInterval, type SegmentVerdict } from '../../reconstruct/segments.ts';
 import { ownSpans } from '../../stripes.ts';
+import { inflect, plural } from '../../text.ts';
 import { type ClusterState, findVerdict, type LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
 import { planRedundancy } from '../redundancy.ts';
+import { eachLog } from './each.ts';
 
-const descriptorsDiffer: Check = ({ logs }) =>
-  logs.flatMap(({ logId, rebuilt }) => {
-    const undecided = rebuilt.problems
-      .filter((problem) => problem.kind === 'descriptors differ')
-      .map(({ message }) => ({ code: 'DESCRIPTORS_DIFFER', logId, message }) as const);
-    const decided = rebuilt.rejected
-      .filter((one) => one.source === 'descriptor')
-      .map(
-        ({ name, problem }) =>
-          ({ code: 'DESCRIPTORS_DIFFER', logId, message: `${name}: ${problem} It is not used.` }) as const,
-      );
-    return [...undecided, ...decided];
-  });
+const descriptorsDiffer = eachLog(({ rebuilt: { problems, rejected } }) => {
+  const undecided = problems.filter(({ kind }) => kind === 'descriptors differ').map((one) => one.message);
+  const decided = rejected
+    .filter((one) => one.source === 'descriptor')
+    .map(({ name, problem }) => `${name}: ${problem} It is not used.`);
+  return [...undecided, ...decided].map((message) => ({ code: 'DESCRIPTORS_DIFFER', message }));
+});
 
 /**
  * Reports the damage that is known so far. Only a read detects damage, and `verify` reads everything. Retired servers
  * are skipped, because they are never repaired. Entries that only a retired server held are reported as lost.
  */
-const entriesCorrupt: Check = ({ logs }) =>
-  logs.flatMap((log) =>
-    log.rebuilt.branching.path.flatMap((info) =>
-      info.copies.flatMap(({ serverId, state, retired }) => {
-        if (retired === true) return [];
-        const needed = (state.corrupt ?? []).flatMap((span) => neededSpans(log, info, span));
-        const corrupt = ownSpans(needed, state);
-        const [first] = corrupt;
-        if (first === undefined) return [];
-        const count = positionsIn(corrupt);
-        const damaged = `${count} damaged entr${count === 1n ? 'y' : 'ies'}`;
-        return [
-          {
-            code: 'ENTRIES_CORRUPT',
-            logId: log.logId,
-            logletId: info.logletId,
-            serverIds: [serverId],
-            // Copies can be repaired only below a final end, so the last loglet must be reconfigured first.
-            ...(info === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
-            message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, info, corrupt)}`,
-          },
-        ];
-      }),
-    ),
-  );
+const entriesCorrupt = eachLog((log) =>
+  log.rebuilt.branching.path.flatMap((info) =>
+    info.copies.flatMap(({ serverId, state, retired }) => {
+      if (retired === true) return [];
+      const needed = (state.corrupt ?? []).flatMap((span) => neededSpans(log, info, span));
+      const corrupt = ownSpans(needed, state);
+      const [first] = corrupt;
+      if (first === undefined) return [];
+      const damaged = plural(positionsIn(corrupt), 'damaged entry');
+      return {
+        code: 'ENTRIES_CORRUPT',
+        logletId: info.logletId,
+        serverIds: [serverId],
+        // Copies can be repaired only below a final end, so the last loglet must be reconfigured first.
+        ...(info === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
+        message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, info, corrupt)}`,
+      };
+    }),
+  ),
+);
 
 /**
  * Returns the parts of a span that the log still needs. Positions that were trimmed or lie beyond the segment's end
@@ -86,14 +77,12 @@ const segmentLost: Check = ({ logs }) => {
     const gaps = findGaps(log, isLost);
     if (gaps === undefined) return [];
     const { logId, register } = log;
-    return [
-      {
-        code: 'SEGMENT_LOST',
-        logId,
-        next: register === undefined ? null : next,
-        message: `${gaps.positions} of log ${logId}, in ${gaps.segments}, are not on any server: every member of the nodeset has answered, was retired, or has a new disk. A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, may still have them. To continue without them, add \`--accept-loss ${logId}\`.`,
-      },
-    ];
+    return {
+      code: 'SEGMENT_LOST',
+      logId,
+      next: register === undefined ? null : next,
+      message: `${gaps.positions} of log ${logId}, in ${gaps.segments}, are not on any server: every member of the nodeset has answered, was retired, or has a new disk. A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, may still have them. To continue without them, add \`--accept-loss ${logId}\`.`,
+    };
   });
 };
 
@@ -112,22 +101,18 @@ export function acceptingLosses(logs: readonly LogState[]): NextCommand {
 }
 
 /** Reports one finding for each log, because a long chain on a lost server would otherwise fill the page. */
-const segmentUnderReplicated: Check = (state) =>
-  state.logs.flatMap((log) => {
-    const few = thin(log).filter((segment) => !lacksOnlyUnseenCopies(state, segment));
-    if (few.length === 0) return [];
-    const indices = few.map((segment) => String(segment.index));
-    const shown = indices.length > 6 ? `${indices.slice(0, 6).join(', ')}, …` : indices.join(', ');
-    const { next, because } = suggestCommand(state, log);
-    return [
-      {
-        code: 'SEGMENT_UNDER_REPLICATED',
-        logId: log.logId,
-        message: `${few.length === 1 ? `Segment ${shown} of log ${log.logId} has fewer complete copies than it should` : `Segments ${shown} of log ${log.logId} have fewer complete copies than they should`}.${because}`,
-        ...(next !== undefined && { next }),
-      },
-    ];
-  });
+const segmentUnderReplicated = eachLog((log, state) => {
+  const few = thin(log).filter((segment) => !lacksOnlyUnseenCopies(state, segment));
+  if (few.length === 0) return [];
+  const indices = few.map((segment) => String(segment.index));
+  const shown = indices.length > 6 ? `${indices.slice(0, 6).join(', ')}, …` : indices.join(', ');
+  const { next, because } = suggestCommand(state, log);
+  return {
+    code: 'SEGMENT_UNDER_REPLICATED',
+    message: `${inflect(few.length, 'Segment')} ${shown} of log ${log.logId} ${inflect(few.length, 'has', 'have')} fewer complete copies than ${inflect(few.length, 'it', 'they')} should.${because}`,
+    ...(next !== undefined && { next }),
+  };
+});
 
 /**
  * Returns the under-replicated segments. The last segment is excluded, because its sequencer replicates it or a
@@ -164,7 +149,7 @@ function suggestCommand(state: ClusterState, log: LogState) {
   if (silent.length > 0 && adds(silent))
     return {
       next: nextCommand('repair', '--replace', silent.join(',')),
-      because: ` If ${listed(silent)} ${silent.length === 1 ? 'does' : 'do'} not return soon, other servers can take the copies.`,
+      because: ` If ${listed(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, other servers can take the copies.`,
     };
   return { next: null, because: ' No other server can take a copy now.' };
 }
@@ -179,24 +164,20 @@ function silentHolders(state: ClusterState, log: LogState): ServerId[] {
 }
 
 /** Reports positions that are unreadable but not known to be lost, because unreachable servers may hold them. */
-const segmentUnreadable: Check = ({ logs, servers }) =>
-  logs.flatMap((log) => {
-    const isRunning = (id: ServerId): boolean => isRunningUnseen(servers.get(id)?.server);
-    const gaps = findGaps(
-      log,
-      ({ wouldReturn, accepted }) => wouldReturn.length > 0 && !accepted && !wouldReturn.some(isRunning),
-    );
-    if (gaps === undefined) return [];
-    const { mayReturn } = gaps;
-    return [
-      {
-        code: 'SEGMENT_UNREADABLE',
-        logId: log.logId,
-        serverIds: mayReturn,
-        message: `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, are not on any reachable server. ${listed(mayReturn)} may have them, so do not wipe ${mayReturn.length === 1 ? 'it' : 'them'}.`,
-      },
-    ];
-  });
+const segmentUnreadable = eachLog((log, { servers }) => {
+  const isRunning = (id: ServerId): boolean => isRunningUnseen(servers.get(id)?.server);
+  const gaps = findGaps(
+    log,
+    ({ wouldReturn, accepted }) => wouldReturn.length > 0 && !accepted && !wouldReturn.some(isRunning),
+  );
+  if (gaps === undefined) return [];
+  const { mayReturn } = gaps;
+  return {
+    code: 'SEGMENT_UNREADABLE',
+    serverIds: mayReturn,
+    message: `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, are not on any reachable server. ${listed(mayReturn)} may have them, so do not wipe ${inflect(mayReturn.length, 'it', 'them')}.`,
+  };
+});
 
 /**
  * A summary of a log's gaps that fits in one sentence. A lost zone would fill pages if it were listed segment by
@@ -219,7 +200,7 @@ export function findGaps(log: LogState, kind: (gap: MissingInterval) => boolean)
   const indices = segments.map((segment) => String(segment.index));
   return {
     positions: `Positions ${some(runs)} (exclusive)`,
-    segments: `segment${indices.length === 1 ? '' : 's'} ${some(indices)}`,
+    segments: `${inflect(indices.length, 'segment')} ${some(indices)}`,
     mayReturn: [...new Set(gaps.flatMap((gap) => gap.wouldReturn))].sort(),
   };
 }

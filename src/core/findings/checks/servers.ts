@@ -1,4 +1,5 @@
 import { nextCommand } from '../../commandLine.ts';
+import { grouped } from '../../compare.ts';
 import { describeDegraded, describeSplit } from '../../ensemble.ts';
 import { isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import { describeGeneration, type Generation } from '../../generation.ts';
@@ -7,82 +8,67 @@ import { isEnsemble, storeTraits } from '../../logletKinds.ts';
 import type { DamagedRecord } from '../../logletState.ts';
 import { logsText } from '../../logNames.ts';
 import { storesNamed, storesRetired } from '../../membership.ts';
+import { plural } from '../../text.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
+import { eachServer } from './each.ts';
 
 /** Reports a server that missed a recovery. Until it is fenced, the old control plane can still use it. */
-const serverStale: Check = ({ servers, generation }) =>
-  [...servers.values()].flatMap(({ server, state }) => {
-    const { answer, serverId } = server;
-    if (state !== 'stale' || answer.kind !== 'answered' || generation === undefined) return [];
-    const held = answer.status.generation;
-    return [
-      {
-        code: 'SERVER_STALE',
-        serverIds: [serverId],
-        message: `${serverId} is in generation ${held ? describeGeneration(held) : 'none'}, but the cluster is in ${describeGeneration(generation)}. An old control plane could still use it.`,
-      },
-    ];
-  });
+const serverStale = eachServer(({ server, state }, { generation }) => {
+  const { answer, serverId } = server;
+  if (state !== 'stale' || answer.kind !== 'answered' || generation === undefined) return [];
+  const held = answer.status.generation;
+  return {
+    code: 'SERVER_STALE',
+    message: `${serverId} is in generation ${held ? describeGeneration(held) : 'none'}, but the cluster is in ${describeGeneration(generation)}. An old control plane could still use it.`,
+  };
+});
 
-const serverUnadmitted: Check = ({ servers, observation }) =>
-  [...servers.values()].flatMap(({ server, state }) => {
-    const { answer, serverId } = server;
-    if (state !== 'unadmitted' || answer.kind !== 'unadmitted') return [];
-    const finding = { code: 'SERVER_UNADMITTED' as const, serverIds: [serverId] };
-    const empty = `${nameOf(server)} answers with a newly formatted store (${answer.status.storeId})`;
-    const retired = storesRetired(observation);
-    // A retired server cannot be admitted again and nothing waits for it, so this is only informational.
-    if ([...storesNamed(observation, serverId)].some((store) => retired.has(store)))
-      return [
-        {
-          ...finding,
-          severity: 'info' as const,
-          next: null,
-          message: `${empty}, but it was permanently retired and cannot join again under that name. Give the machine a new server id, or take ${serverId} out of the configuration.`,
-        },
-      ];
-    return [{ ...finding, message: empty + storeTraits(server).whyEmpty }];
-  });
+const serverUnadmitted = eachServer(({ server, state }, { observation }) => {
+  const { answer, serverId } = server;
+  if (state !== 'unadmitted' || answer.kind !== 'unadmitted') return [];
+  const empty = `${nameOf(server)} answers with a newly formatted store (${answer.status.storeId})`;
+  const retired = storesRetired(observation);
+  // A retired server cannot be admitted again and nothing waits for it, so this is only informational.
+  if ([...storesNamed(observation, serverId)].some((store) => retired.has(store)))
+    return {
+      code: 'SERVER_UNADMITTED',
+      severity: 'info',
+      next: null,
+      message: `${empty}, but it was permanently retired and cannot join again under that name. Give the machine a new server id, or take ${serverId} out of the configuration.`,
+    };
+  return { code: 'SERVER_UNADMITTED', message: empty + storeTraits(server).whyEmpty };
+});
 
-const serverUnreachable: Check = (state) =>
-  [...state.servers.values()]
-    .filter(({ server, state }) => state === 'unreachable' && !isRunningUnseen(server))
-    .filter(
-      ({ server }) => server.kind === undefined || describeSplit(state.ensembleMembers ?? []) === undefined,
-    )
-    .map(({ server }) => ({
-      code: 'SERVER_UNREACHABLE',
-      serverIds: [server.serverId],
-      message: `${nameOf(server)} does not answer${detail(server)}. ${holds(state, server.serverId)}${storeTraits(server).unreachableAdvice}`,
-    }));
+const serverUnreachable = eachServer(({ server, state }, cluster) => {
+  if (state !== 'unreachable' || isRunningUnseen(server)) return [];
+  if (isEnsemble(server) && describeSplit(cluster.ensembleMembers ?? []) !== undefined) return [];
+  const message = `${nameOf(server)} does not answer${detail(server)}. ${holds(cluster, server.serverId)}${storeTraits(server).unreachableAdvice}`;
+  return { code: 'SERVER_UNREACHABLE', message };
+});
 
 function nameOf(server: ObservedServer): string {
   return storeTraits(server).describe(server.serverId);
 }
 
 /** Each side of a split would assign the same positions, so clients use neither. */
-const ensembleSplit: Check = ({ servers, ensembleMembers = [] }) => {
+const ensembleSplit = eachServer(({ server }, { ensembleMembers = [] }) => {
   const split = describeSplit(ensembleMembers);
-  return [...servers.values()].flatMap(({ server }) => {
-    if (split === undefined || !isEnsemble(server) || !server.configured) return [];
-    const message = `${nameOf(server)} is split: ${split}. Each side would assign the same positions, so vlog-dr uses neither, and logs on the ensemble take no appends. Stop the servers that were started without the majority, and move their data directories aside. Start the majority with its data, and then the others with the ensemble's configuration. Entries that a client of an earlier release wrote to the stopped side are only in the directories that you moved.`;
-    return [{ code: 'ENSEMBLE_SPLIT' as const, serverIds: [server.serverId], message }];
-  });
-};
+  if (split === undefined || !isEnsemble(server) || !server.configured) return [];
+  const message = `${nameOf(server)} is split: ${split}. Each side would assign the same positions, so vlog-dr uses neither, and logs on the ensemble take no appends. Stop the servers that were started without the majority, and move their data directories aside. Start the majority with its data, and then the others with the ensemble's configuration. Entries that a client of an earlier release wrote to the stopped side are only in the directories that you moved.`;
+  return { code: 'ENSEMBLE_SPLIT', message };
+});
 
 /** An ensemble replicates its data by itself, so only its members show how close it is to failing. */
-const ensembleDegraded: Check = ({ servers, ensembleMembers = [] }) => {
+const ensembleDegraded = eachServer(({ server, state }, { ensembleMembers = [] }) => {
   const degraded = describeDegraded(ensembleMembers);
-  return [...servers.values()].flatMap(({ server, state }) => {
-    if (degraded === undefined || !isEnsemble(server) || state !== 'ok') return [];
-    const remedy = ensembleMembers.some(({ problem }) => problem !== undefined)
-      ? 'Start or replace the failed members.'
-      : 'Make each observer a participant, or remove it from the URL.';
-    const message = `${nameOf(server)} is degraded: ${degraded}. ${remedy}`;
-    return [{ code: 'ENSEMBLE_DEGRADED' as const, serverIds: [server.serverId], message }];
-  });
-};
+  if (degraded === undefined || !isEnsemble(server) || state !== 'ok') return [];
+  const remedy = ensembleMembers.some(({ problem }) => problem !== undefined)
+    ? 'Start or replace the failed members.'
+    : 'Make each observer a participant, or remove it from the URL.';
+  const message = `${nameOf(server)} is degraded: ${degraded}. ${remedy}`;
+  return { code: 'ENSEMBLE_DEGRADED', message };
+});
 
 function detail({ answer }: { answer: { kind: string; detail?: string } }): string {
   return answer.kind === 'silent' && answer.detail !== undefined ? ` (${answer.detail})` : '';
@@ -96,7 +82,7 @@ function holds({ logs }: ClusterState, serverId: string): string {
   ).length;
   if (segments === 0) return 'It is not known to store any segment.';
   const takes = last.length > 0 ? `; it serves the last loglet of ${logsText(last)}` : '';
-  return `It has copies of ${segments} segment${segments === 1 ? '' : 's'}${takes}.`;
+  return `It has copies of ${plural(segments, 'segment')}${takes}.`;
 }
 
 function isMember(nodeset: readonly { readonly serverId: string }[] | undefined, serverId: string): boolean {
@@ -110,14 +96,12 @@ const recordsDamaged: Check = (state) => {
     const [first] = answer.damaged;
     const isHealable = healable.has(serverId);
     const cure = nextCommand(state === 'stale' ? 'fence' : 'repair');
-    return [
-      {
-        code: 'RECORDS_DAMAGED',
-        next: isHealable ? cure : null,
-        serverIds: [serverId],
-        message: `${serverId} holds ${answer.damaged.length} damaged record${answer.damaged.length === 1 ? '' : 's'}: ${first?.logletId} (${first?.detail})${answer.damaged.length > 1 ? ' and others' : ''}. They are not used, and they weaken every proof that depends on this server.${isHealable ? '' : ` No reachable server has a copy to repair them from. If none returns, ${serverId} needs a new disk.`}`,
-      },
-    ];
+    return {
+      code: 'RECORDS_DAMAGED',
+      next: isHealable ? cure : null,
+      serverIds: [serverId],
+      message: `${serverId} holds ${plural(answer.damaged.length, 'damaged record')}: ${first?.logletId} (${first?.detail})${answer.damaged.length > 1 ? ' and others' : ''}. They are not used, and they weaken every proof that depends on this server.${isHealable ? '' : ` No reachable server has a copy to repair them from. If none returns, ${serverId} needs a new disk.`}`,
+    };
   });
 };
 
@@ -138,21 +122,14 @@ export function damagedDescriptors(
 ): DamagedDescriptor[] {
   const all = [...servers.values()];
   if (all.every(({ server }) => damagedOn(server).length === 0)) return [];
-  const holders = new Map<string, ServerId[]>();
-  for (const { server } of all)
-    for (const digest of soundOn(server))
-      holders.set(digest, [...(holders.get(digest) ?? []), server.serverId]);
+  const sound = all.flatMap(({ server }) => soundOn(server).map((digest) => ({ digest, server })));
+  const holders = grouped(sound, ({ digest }) => digest);
   return all.flatMap(({ server, state }) => {
     const { serverId, answer } = server;
-    if (
-      !on.some((one) => one === state) ||
-      answer.kind !== 'answered' ||
-      answer.status.generation === undefined
-    )
-      return [];
-    const { generation } = answer.status;
+    const generation = answer.kind === 'answered' ? answer.status.generation : undefined;
+    if (!on.some((one) => one === state) || generation === undefined) return [];
     return damagedOn(server).flatMap((record) => {
-      const sources = holders.get(record.descriptorDigest ?? '') ?? [];
+      const sources = holders.get(record.descriptorDigest ?? '')?.map((one) => one.server.serverId) ?? [];
       return sources.length === 0 ? [] : [{ server: { serverId, generation }, record, sources }];
     });
   });
@@ -168,31 +145,26 @@ function soundOn({ answer }: ObservedServer): string[] {
 }
 
 /** Warns before a disk is full. A full disk accepts no entries, and its server gets no new loglets. */
-const diskFilling: Check = ({ servers }) =>
-  [...servers.values()].flatMap(({ server: { serverId, answer } }) => {
-    if (answer.kind !== 'answered' || answer.offline || answer.status.retired) return [];
-    const { room } = answer.status;
-    if (room === undefined) return [];
-    const help = `Free or add disk space, or trim entries that are no longer needed: \`vlog-dr log trim --help\`.`;
-    const message =
-      room === 'none'
-        ? `The disk of ${serverId} is full, or a write to it has failed. It accepts no entries. New loglets are placed on other servers if the placement rules allow it.`
-        : `The disk of ${serverId} is almost full. New loglets are placed on other servers if that does not reduce the number of copies.`;
-    return [{ code: 'DISK_FILLING' as const, serverIds: [serverId], message: `${message} ${help}` }];
-  });
+const diskFilling = eachServer(({ server: { serverId, answer } }) => {
+  if (answer.kind !== 'answered' || answer.offline || answer.status.retired) return [];
+  const { room } = answer.status;
+  if (room === undefined) return [];
+  const help = `Free or add disk space, or trim entries that are no longer needed: \`vlog-dr log trim --help\`.`;
+  const message =
+    room === 'none'
+      ? `The disk of ${serverId} is full, or a write to it has failed. It accepts no entries. New loglets are placed on other servers if the placement rules allow it.`
+      : `The disk of ${serverId} is almost full. New loglets are placed on other servers if that does not reduce the number of copies.`;
+  return { code: 'DISK_FILLING', message: `${message} ${help}` };
+});
 
-const wrongCluster: Check = ({ servers }) =>
-  [...servers.values()].flatMap(({ server, state }) => {
-    const { answer, serverId } = server;
-    if (state !== 'foreign' || answer.kind !== 'other cluster') return [];
-    return [
-      {
-        code: 'WRONG_CLUSTER',
-        serverIds: [serverId],
-        message: `The server at the address of ${serverId} is ${answer.status.serverId} of a different cluster, ${answer.status.clusterId}. It holds no data of this cluster. No plan is applied until you correct or remove that address, or stop that server.`,
-      },
-    ];
-  });
+const wrongCluster = eachServer(({ server, state }) => {
+  const { answer, serverId } = server;
+  if (state !== 'foreign' || answer.kind !== 'other cluster') return [];
+  return {
+    code: 'WRONG_CLUSTER',
+    message: `The server at the address of ${serverId} is ${answer.status.serverId} of a different cluster, ${answer.status.clusterId}. It holds no data of this cluster. No plan is applied until you correct or remove that address, or stop that server.`,
+  };
+});
 
 export const serverChecks: readonly Check[] = [
   serverStale,

@@ -1,6 +1,6 @@
 import { Agent } from 'undici';
 import { z } from 'zod';
-import { decodeJson, parseJson } from '../../../core/codec/chain.ts';
+import { decodeJson, tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { retry } from '../../../system/retry.ts';
@@ -244,7 +244,7 @@ export class EtcdGateway {
       });
       const text = await response.body.text();
       if (response.statusCode !== 200) {
-        const message = parseJson(failureReply, text)?.message ?? text.slice(0, 200).trim();
+        const message = tryDecodeJson(failureReply, text)?.message ?? text.slice(0, 200).trim();
         throw refusal(response.statusCode, `${endpoint}: ${message}`);
       }
       const decoded = decodeJson(reply, text);
