@@ -12,11 +12,12 @@ import {
   type SnapshotRef,
   withDigest,
 } from './native/snapshots/format.ts';
-import { badSnapshot, examine, type SnapshotStore } from './native/snapshots/read.ts';
+import { examine, type SnapshotStore, sound } from './native/snapshots/read.ts';
 import type { Repository } from './repository.ts';
 
 export interface SnapshotWriter extends SnapshotStore {
   readonly clock: Clock;
+  /** Describes the writer to operators, such as `vlog-dr backup on host-1`. */
   readonly writtenBy: string;
 }
 
@@ -29,9 +30,7 @@ export async function putDocument(
   const key = documentKey(writer.clusterId, document);
   const created = await createObject(writer.repository, key, bytes);
   if (created.outcome === 'created') return undefined;
-  const found = await examine(writer, document, created.bytes);
-  if ('problem' in found) throw badSnapshot(writer, found.ref, found.problem);
-  return found.document;
+  return sound(writer, await examine(writer, document, created.bytes));
 }
 
 type Link = NonNullable<SnapshotDocument['previous']>;

@@ -34,7 +34,7 @@ export async function ensureRepositoryIdentity(
   return created.outcome === 'created' ? repositoryId : identityIn(repository, decodeIdentity(created.bytes));
 }
 
-function decodeIdentity(bytes: Uint8Array) {
+export function decodeIdentity(bytes: Uint8Array) {
   return decodeSigned(repositoryIdentitySchema, bytes);
 }
 

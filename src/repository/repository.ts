@@ -62,10 +62,7 @@ export interface Repository {
   storedAt?(key: string): Promise<number | undefined>;
 
   /** Reads a part of an object, if the engine can. Signed and encrypted repositories cannot. */
-  getRange?(
-    key: string,
-    range: { readonly from: number; readonly length: number },
-  ): Promise<Uint8Array | undefined>;
+  getRange?(key: string, range: ByteRange): Promise<Uint8Array | undefined>;
 
   /** Like `put`, for an object that is too large for memory. Every part but the last must have at least 5 MiB. */
   putInParts?(key: string, parts: readonly ObjectPart[]): Promise<void>;
@@ -231,7 +228,7 @@ async function raceFor(repository: Repository, key: string): Promise<'none' | 'o
   return winners.length === 1 && winners[0] === held ? 'one' : 'several';
 }
 
-async function lists(repository: Repository, wanted: string): Promise<boolean> {
+export async function lists(repository: Repository, wanted: string): Promise<boolean> {
   for await (const key of repository.list(wanted)) if (key === wanted) return true;
   return false;
 }
@@ -244,4 +241,14 @@ async function textAt(repository: Repository, key: string): Promise<string | und
 /** A repository may legitimately forbid deletion. The probe object then stays. */
 function mayNotDelete(error: unknown): void {
   if (!isPortError(error, 'denied')) throw error;
+}
+
+/** Probe objects carry no information, so they are not signed. They must be deleted, so they are not locked. */
+export function isProbe(key: string): boolean {
+  return key.startsWith('probe/');
+}
+
+export interface ByteRange {
+  readonly from: number;
+  readonly length: number;
 }

@@ -7,14 +7,13 @@ import {
 } from '@azure/storage-blob';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
-import type { Repository } from '../repository.ts';
+import type { ByteRange, Repository } from '../repository.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
 import type { StoreFailure } from './bucketFailures.ts';
 import {
   type BucketClient,
   type BucketOptions,
   BucketRepository,
-  type ByteRange,
   type Page,
   type Part,
   type StagedPart,

@@ -4,6 +4,7 @@ import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import {
   assertRepositoryKey,
+  type ByteRange,
   type ObjectPart,
   probeRepository,
   type Repository,
@@ -18,11 +19,6 @@ export interface BucketOptions extends Timeouts {
   /** The address of the service, if it is not the default one. */
   readonly endpoint?: string;
   readonly credentials?: StoreCredentials;
-}
-
-export interface ByteRange {
-  readonly from: number;
-  readonly length: number;
 }
 
 /** An upload in parts. A service that needs temporary objects for it gives them names that start with `temporary`. */
@@ -185,4 +181,14 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   protected findProblems(_probeKey: string): Promise<string[]> {
     return this.requests.read('probe', async (attempt) => (await this.client.findProblems?.(attempt)) ?? []);
   }
+}
+
+/** An enabled rule of a bucket that makes current objects unreadable once they are old enough. */
+export interface LifecycleRule {
+  readonly name: string;
+  readonly action: 'deletes' | 'archives';
+  /** For example `after 30 days`. */
+  readonly when: string;
+  /** The rule applies to names that start with one of these. */
+  readonly prefixes: readonly string[];
 }

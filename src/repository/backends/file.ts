@@ -53,12 +53,8 @@ class FileRepository implements Repository {
   }
 
   async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
-    await this.#write(key, (path) =>
-      replaceFile(
-        path,
-        mapAhead(parts, 2, (part) => part.read()),
-      ),
-    );
+    const content = mapAhead(parts, 2, (part) => part.read());
+    await this.#write(key, (path) => replaceFile(path, content));
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
@@ -87,11 +83,7 @@ class FileRepository implements Repository {
   }
 
   async delete(key: string): Promise<void> {
-    try {
-      await unlink(this.#pathOf(key));
-    } catch (error) {
-      if (!isFileError(error, 'ENOENT', 'ENOTDIR')) throw fileFailure(`delete ${key}`, error);
-    }
+    await unlink(this.#pathOf(key)).catch(unlessMissing(`delete ${key}`));
   }
 
   probe(): Promise<RepositoryGuarantees> {
@@ -99,12 +91,8 @@ class FileRepository implements Repository {
   }
 
   async storedAt(key: string): Promise<number | undefined> {
-    try {
-      return Math.floor((await stat(this.#pathOf(key))).mtimeMs);
-    } catch (error) {
-      if (isFileError(error, 'ENOENT', 'ENOTDIR')) return undefined;
-      throw fileFailure(`stat ${key}`, error);
-    }
+    const found = await stat(this.#pathOf(key)).catch(unlessMissing(`stat ${key}`));
+    return found && Math.floor(found.mtimeMs);
   }
 
   async close(): Promise<void> {}
@@ -141,14 +129,10 @@ class FileRepository implements Repository {
 
   /** Directories end with `/`, so that they sort as their keys do: `a.b` before `a/b`. */
   async #names(parent: string): Promise<string[]> {
-    try {
-      const entries = await readdir(join(this.#dir, parent), { withFileTypes: true });
-      const shown = entries.filter(({ name }) => name !== TEMPORARY && !/^\..*\.tmp$/.test(name));
-      return shown.map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name)).sort();
-    } catch (error) {
-      if (isFileError(error, 'ENOENT', 'ENOTDIR')) return [];
-      throw fileFailure(`list ${parent}`, error);
-    }
+    const listing = readdir(join(this.#dir, parent), { withFileTypes: true });
+    const entries = (await listing.catch(unlessMissing(`list ${parent}`))) ?? [];
+    const shown = entries.filter(({ name }) => name !== TEMPORARY && !/^\..*\.tmp$/.test(name));
+    return shown.map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name)).sort();
   }
 
   #pathOf(key: string): string {
@@ -195,6 +179,12 @@ export async function openFileRepository(
   return new FileRepository(dir);
 }
 
+function unlessMissing(subject: string): (error: unknown) => undefined {
+  return (error) => {
+    if (!isFileError(error, 'ENOENT', 'ENOTDIR')) throw fileFailure(subject, error);
+  };
+}
+
 async function holdsSomething(dir: string): Promise<boolean> {
   // Looking up one name is several times as fast as reading the directory, and most calls need this check.
   if (await exists(join(dir, TEMPORARY))) return true;
@@ -207,10 +197,7 @@ async function holdsSomething(dir: string): Promise<boolean> {
  */
 export async function isNotMade(url: string): Promise<boolean> {
   if (!/^file:/i.test(url)) return false;
-  return await stat(directoryOf(url)).then(
-    () => false,
-    (error: unknown) => isFileError(error, 'ENOENT'),
-  );
+  return isFileError(await stat(directoryOf(url)).catch((error: unknown) => error), 'ENOENT');
 }
 
 function directoryOf(url: string): string {

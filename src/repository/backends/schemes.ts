@@ -1,6 +1,6 @@
 import { DrError } from '../../core/errors.ts';
 import type { Repository } from '../repository.ts';
-import type { S3Options } from './s3/s3.ts';
+import type { S3Options } from './s3/bucket.ts';
 
 /** The address of a repository, and the settings that its backend may need. Each backend ignores the others. */
 export interface BackendOptions extends S3Options {

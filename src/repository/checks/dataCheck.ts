@@ -1,13 +1,21 @@
 import { coverageOf, type DataObject, type Span } from '../../core/archive.ts';
 import type { Chain } from '../../core/chain.ts';
-import { largest } from '../../core/compare.ts';
+import { grouped, largest } from '../../core/compare.ts';
 import type { ClusterId, LogId, LogletId } from '../../core/ids.ts';
-import { TaskPool } from '../../system/concurrency.ts';
-import { dataOfKey, decodeDataManifest, objectKey, type SegmentRef } from '../native/data/format.ts';
+import { TaskPool, toArray } from '../../system/concurrency.ts';
+import {
+  allDataPrefix,
+  dataOfKey,
+  decodeDataManifest,
+  type NamedData,
+  objectKey,
+  objectsIn,
+  type SegmentRef,
+} from '../native/data/format.ts';
 import type { LogArchive } from '../native/data/logArchive.ts';
-import { type Repository, readObject } from '../repository.ts';
+import { listed, type Repository, readObject } from '../repository.ts';
 import type { NativePoint } from '../restorePoint.ts';
-import type { ObjectProblem } from './knownDamage.ts';
+import { type ObjectProblem, toMissing } from './knownDamage.ts';
 
 /** Entries that a manifest promises. */
 export interface Promised extends Span {
@@ -28,13 +36,7 @@ const PARALLEL_READS = 8;
 
 export function listPromised({ logs }: NativePoint): Promised[] {
   return logs.flatMap(({ logId, segments }) =>
-    segments.map(({ logletId, from, to, manifest }) => ({
-      logId,
-      logletId,
-      from,
-      to,
-      manifest: manifest.key,
-    })),
+    segments.map(({ manifest, ...span }) => ({ logId, ...span, manifest: manifest.key })),
   );
 }
 
@@ -43,15 +45,13 @@ export async function listStoredSegments(
   archive: LogArchive,
   { logId, trimPoint }: Chain,
 ): Promise<SegmentRef[]> {
-  const refs: SegmentRef[] = [];
-  const objects = new Map<string, DataObject[]>();
-  for await (const named of archive.names(logId)) {
-    if (named.kind === 'segment') refs.push(named.ref);
-    if (named.kind === 'object') append(objects, named.logletId, named.object);
-  }
+  const all = await toArray(archive.names(logId));
+  const refs = all.flatMap((named) => (named.kind === 'segment' ? named.ref : []));
+  const byLoglet = grouped(all, ({ logletId }) => logletId);
   return refs.filter(
     ({ logletId, from, end }) =>
-      coverageOf(objects.get(logletId) ?? [], { from: largest(from, trimPoint), to: end }).gaps.length === 0,
+      coverageOf(objectsIn(byLoglet.get(logletId)), { from: largest(from, trimPoint), to: end }).gaps
+        .length === 0,
   );
 }
 
@@ -65,8 +65,7 @@ export class DataCheck {
   readonly #clusterId: ClusterId;
   readonly #manifests = new Map<string, readonly DataObject[]>();
   #keys = new Set<string>();
-  #objects = new Map<string, DataObject[]>();
-  #segments = new Map<string, { key: string; ref: SegmentRef }[]>();
+  #byLoglet = new Map<LogletId, NamedData[]>();
   #readsLeft = 0;
 
   constructor(repository: Repository, clusterId: ClusterId) {
@@ -81,16 +80,9 @@ export class DataCheck {
 
   /** Call this after reading the points to check, because a point is written after its objects. */
   async list(): Promise<void> {
-    this.#keys = new Set();
-    this.#objects = new Map();
-    this.#segments = new Map();
-    for await (const key of this.#repository.list(`clusters/${this.#clusterId}/data/`)) {
-      const named = dataOfKey(key);
-      if (named === undefined) continue;
-      this.#keys.add(key);
-      if (named.kind === 'object') append(this.#objects, named.logletId, named.object);
-      if (named.kind === 'segment') append(this.#segments, named.logletId, { key, ref: named.ref });
-    }
+    const all = await listed(this.#repository, allDataPrefix(this.#clusterId), dataOfKey);
+    this.#keys = new Set(all.map(({ key }) => key));
+    this.#byLoglet = grouped(all, ({ logletId }) => logletId);
     for (const key of this.#manifests.keys()) if (!this.#keys.has(key)) this.#manifests.delete(key);
     this.#readsLeft = MANIFESTS_PER_CHECK;
   }
@@ -98,15 +90,11 @@ export class DataCheck {
   /** Returns the untrimmed entries of a chain's segments that are declared completely stored. */
   listWholeSegments({ logId, segments, trimPoint }: Chain): Promised[] {
     return segments.flatMap(({ logletId }) =>
-      (this.#segments.get(logletId) ?? [])
-        .map(({ key, ref }) => ({
-          logId,
-          logletId,
-          from: largest(ref.from, trimPoint),
-          to: ref.end,
-          manifest: key,
-        }))
-        .filter(({ from, to }) => from < to),
+      (this.#byLoglet.get(logletId) ?? []).flatMap((named) => {
+        if (named.kind !== 'segment') return [];
+        const [from, to] = [largest(named.ref.from, trimPoint), named.ref.end];
+        return from < to ? { logId, logletId, from, to, manifest: named.key } : [];
+      }),
     );
   }
 
@@ -127,7 +115,7 @@ export class DataCheck {
       return unusable('missing', `It lists the objects of ${describe(promised)}.`);
     let named = this.#manifests.get(manifest);
     if (named === undefined) {
-      const isCovered = coverageOf(this.#objects.get(logletId) ?? [], promised).gaps.length === 0;
+      const isCovered = coverageOf(objectsIn(this.#byLoglet.get(logletId)), promised).gaps.length === 0;
       if (isCovered && this.#readsLeft <= 0) return { ...promised, problems: [] };
       this.#readsLeft -= 1;
       const found = await readObject(this.#repository, manifest, decodeDataManifest);
@@ -138,19 +126,7 @@ export class DataCheck {
     }
     const toKey = (object: DataObject): string => objectKey(this.#clusterId, logId, logletId, object);
     const missing = coverageOf(named, promised).used.filter((object) => !this.#keys.has(toKey(object)));
-    const problems = missing.map(
-      (object): ObjectProblem => ({
-        key: toKey(object),
-        state: 'missing',
-        problem: `It held ${describe(object)}.`,
-      }),
-    );
+    const problems = missing.map((object) => toMissing(toKey(object), `It held ${describe(object)}.`));
     return { ...promised, problems, missing };
   }
-}
-
-function append<T>(groups: Map<string, T[]>, name: string, item: T): void {
-  const group = groups.get(name);
-  if (group === undefined) groups.set(name, [item]);
-  else group.push(item);
 }

@@ -116,3 +116,7 @@ export function hideObjects(repository: Repository, hidden: HiddenKeys): Reposit
     },
   });
 }
+
+export function toMissing(key: string, problem: string): ObjectProblem {
+  return { key, state: 'missing', problem };
+}

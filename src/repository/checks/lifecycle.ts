@@ -1,6 +1,6 @@
 import { parseBucketAddress } from '../backends/bucketAddress.ts';
+import type { LifecycleRule } from '../backends/bucketRepository.ts';
 import { type BackendOptions, repositoryScheme } from '../backends/schemes.ts';
-import type { LifecycleRule } from './lifecycleRule.ts';
 
 /** The first components of the repository's keys. Other data may share its prefix. */
 const OWN_NAMES = [
@@ -24,7 +24,7 @@ export async function findHarmfulRules(options: BackendOptions): Promise<Lifecyc
   const rules =
     scheme === 's3'
       ? await (await import('../backends/s3/lifecycle.ts')).readS3Rules(bucket, options)
-      : await (await import('../backends/gcs/lifecycle.ts')).readGcsRules(bucket, options);
+      : await (await import('../backends/gcs/gcs.ts')).readGcsRules(bucket, options);
   return rules.filter(({ prefixes }) => prefixes.some((one) => reachesRepository(one, prefix)));
 }
 

@@ -1,5 +1,3 @@
-import { lastSegment } from '../../core/chain.ts';
-import { packSegments } from '../../core/codec/packedSegments.ts';
 import { createObject, openingDocument, type SnapshotWriter } from '../documents.ts';
 import {
   decodeLogDocument,
@@ -7,8 +5,7 @@ import {
   encodeDocument,
   type SnapshotDocument,
 } from '../native/snapshots/format.ts';
-import { segmentsIn } from '../native/snapshots/parts.ts';
-import { restoreParts } from '../native/snapshots/writeParts.ts';
+import { compactChain, restoreParts } from '../native/snapshots/writeParts.ts';
 
 /**
  * Writes the missing objects of a snapshot again: its parts, the opening of its generation, and the document. The
@@ -28,10 +25,5 @@ export async function rewriteSnapshot(writer: SnapshotWriter, snapshot: Snapshot
 function toStoredForm({ damagedCopies: _, ...snapshot }: SnapshotDocument): object {
   if (snapshot.parts === undefined) return snapshot;
   const { chain, ...fields } = snapshot;
-  const { segments, ...head } = chain;
-  const newest = segmentsIn(chain, {
-    from: snapshot.parts.at(-1)?.to ?? 0,
-    to: lastSegment(chain).index + 1,
-  });
-  return { ...fields, head, firstIndex: segments[0]?.index ?? 0, packed: packSegments(newest) };
+  return { ...fields, ...compactChain(chain, snapshot.parts) };
 }

@@ -39,13 +39,13 @@ export function hasNamed(signer: PublicKey, name: string): boolean {
 }
 
 export function closed(own: PrivateKey, key: string, bytes: Uint8Array): Uint8Array {
-  if (hasDigestInKey(key)) return bytes;
+  if (digestInKey(key) !== undefined) return bytes;
   return Buffer.concat([bytes, Buffer.from(`${LINE}${own.sign(contentStatement(key, bytes))}\n`)]);
 }
 
 /** Returns the content without its signature line. Throws `corrupt` if the content is not what was signed. */
 export function opened(key: string, { name, signer, sha256: digest }: Held, bytes: Uint8Array): Uint8Array {
-  if (hasDigestInKey(key)) return bytes;
+  if (digestInKey(key) !== undefined) return bytes;
   if (digest !== undefined && sha256(bytes) !== digest) throw changed(key);
   if (name === key) return bytes;
   const end = bytes.length - CLOSING_LENGTH;
@@ -58,10 +58,6 @@ export function opened(key: string, { name, signer, sha256: digest }: Held, byte
 }
 
 /** Objects with entries have their SHA-256 in the key, and readers check it, so the name authenticates the content. */
-function hasDigestInKey(key: string): boolean {
-  return digestInKey(key) !== undefined;
-}
-
 export function digestInKey(key: string): string | undefined {
   return /-([0-9a-f]{64})\.(?:entries|chunk)$/.exec(key)?.[1];
 }

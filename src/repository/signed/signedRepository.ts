@@ -1,9 +1,11 @@
 import { PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import {
-  isRepositoryKey,
+  assertRepositoryKey,
+  isProbe,
   type Locks,
   listed,
+  lists,
   type PassedOver,
   type Repository,
   type RepositoryGuarantees,
@@ -88,12 +90,7 @@ export class SignedRepository implements Repository {
   /** Throws `corrupt` if a trusted key wrote the object but its content is no longer what the key signed. */
   async get(key: string): Promise<Uint8Array | undefined> {
     if (isProbe(key)) return await this.#inner.get(key);
-    for (const location of await this.#likelyLocations(key)) {
-      const bytes = await this.#read(key, location);
-      if (bytes !== undefined) return bytes;
-    }
-    const found = this.#hasOthers ? await this.#find(key) : undefined;
-    return found && (await this.#read(key, found));
+    return await this.#firstAt(key, (location) => this.#read(key, location));
   }
 
   async *list(prefix: string): AsyncIterable<string> {
@@ -137,13 +134,8 @@ export class SignedRepository implements Repository {
     return location && (await this.#inner.timesWritten?.(location.name));
   }
 
-  async storedAt(key: string): Promise<number | undefined> {
-    for (const { name } of await this.#likelyLocations(key)) {
-      const storedAt = await this.#inner.storedAt?.(name);
-      if (storedAt !== undefined) return storedAt;
-    }
-    const found = this.#hasOthers ? await this.#find(key) : undefined;
-    return found && (await this.#inner.storedAt?.(found.name));
+  storedAt(key: string): Promise<number | undefined> {
+    return this.#firstAt(key, async ({ name }) => await this.#inner.storedAt?.(name));
   }
 
   /** Lists every object under a prefix by its stored name. `held` is set if the object is trusted. */
@@ -159,6 +151,16 @@ export class SignedRepository implements Repository {
 
   close(): Promise<void> {
     return this.#inner.close();
+  }
+
+  /** Returns the first result of `ask` at the possible locations of an object. */
+  async #firstAt<T>(key: string, ask: (location: Held) => Promise<T | undefined>): Promise<T | undefined> {
+    for (const location of await this.#likelyLocations(key)) {
+      const result = await ask(location);
+      if (result !== undefined) return result;
+    }
+    const found = this.#hasOthers ? await this.#find(key) : undefined;
+    return found && (await ask(found));
   }
 
   #wrapLocks(locks: Locks): Locks {
@@ -183,7 +185,7 @@ export class SignedRepository implements Repository {
   }
 
   #requireSigningKey(key: string): PrivateKey {
-    if (!isRepositoryKey(key)) throw new Error(`not a repository key: ${key}`);
+    assertRepositoryKey(key);
     if (this.#own !== undefined) return this.#own;
     const message =
       'this machine has no private key (`repository.keys.file`), and unsigned objects are never written';
@@ -216,8 +218,7 @@ export class SignedRepository implements Repository {
    */
   async #isThereOtherwise(key: string): Promise<boolean> {
     const retained = (await this.#retainedObjects()).get(key);
-    if (retained !== undefined)
-      for await (const name of this.#inner.list(retained.name)) if (name === retained.name) return true;
+    if (retained !== undefined && (await lists(this.#inner, retained.name))) return true;
     return this.#hasOthers && (await this.#find(key)) !== undefined;
   }
 
@@ -277,14 +278,12 @@ export class SignedRepository implements Repository {
   }
 
   /** Loads the retained objects once. If that fails, the next call tries again. */
-  async #retainedObjects(): Promise<ReadonlyMap<string, Held>> {
-    this.#retained ??= this.#loadRetained();
-    try {
-      return await this.#retained;
-    } catch (error) {
+  #retainedObjects(): Promise<ReadonlyMap<string, Held>> {
+    this.#retained ??= this.#loadRetained().catch((error: unknown) => {
       this.#retained = undefined;
       throw error;
-    }
+    });
+    return this.#retained;
   }
 
   async #loadRetained(): Promise<ReadonlyMap<string, Held>> {
@@ -301,9 +300,4 @@ export class SignedRepository implements Repository {
     }
     return objects;
   }
-}
-
-/** Probe objects carry no information, and only the probe reads them. */
-function isProbe(key: string): boolean {
-  return key.startsWith('probe/');
 }

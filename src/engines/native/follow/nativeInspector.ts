@@ -7,17 +7,15 @@ import {
   listPromised,
   type Promised,
 } from '../../../repository/checks/dataCheck.ts';
-import type { KnownDamage, ObjectProblem } from '../../../repository/checks/knownDamage.ts';
+import { type KnownDamage, type ObjectProblem, toMissing } from '../../../repository/checks/knownDamage.ts';
 import { rewriteSnapshot } from '../../../repository/checks/rewriteSnapshot.ts';
-import { loadConfig } from '../../../repository/identity.ts';
+import { decodeIdentity, loadConfig } from '../../../repository/identity.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import {
   configPrefix,
-  decodeSigned,
   documentKey,
   partKeys,
   REPOSITORY_KEY,
-  repositoryIdentitySchema,
   type SnapshotDocument,
 } from '../../../repository/native/snapshots/format.ts';
 import { describeRef, refsByLog } from '../../../repository/native/snapshots/read.ts';
@@ -144,21 +142,15 @@ export class NativeInspector implements Inspector {
   }
 
   async #checkIdentity(): Promise<ObjectProblem[]> {
-    const found = await readObject(this.#deps.damage.intact, REPOSITORY_KEY, (bytes) =>
-      decodeSigned(repositoryIdentitySchema, bytes),
-    );
+    const found = await readObject(this.#deps.damage.intact, REPOSITORY_KEY, decodeIdentity);
     if (found === undefined) return [toMissing(REPOSITORY_KEY, 'It identifies the repository.')];
     return found.ok ? [] : [{ key: REPOSITORY_KEY, state: 'damaged', problem: found.problem }];
   }
 
   async #repairSnapshots(broken: readonly SnapshotDocument[]): Promise<void> {
     const { cluster, damage, writtenBy } = this.#deps;
-    const writer = {
-      repository: damage.intact,
-      clusterId: cluster.clusterId,
-      clock: cluster.clock,
-      writtenBy,
-    };
+    const { clusterId, clock } = cluster;
+    const writer = { repository: damage.intact, clusterId, clock, writtenBy };
     for (const snapshot of broken) await rewriteSnapshot(writer, snapshot);
   }
 
@@ -192,8 +184,4 @@ function nameOf({ manifest, from, to }: Promised): string {
 
 function listProblems(broken: readonly BrokenManifest[]): ObjectProblem[] {
   return broken.flatMap(({ problems }) => problems);
-}
-
-function toMissing(key: string, problem: string): ObjectProblem {
-  return { key, state: 'missing', problem };
 }

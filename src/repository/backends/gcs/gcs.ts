@@ -1,14 +1,13 @@
 import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
 import { messageOf } from '../../../core/errors.ts';
 import { errorCodes, isOverheard } from '../../../system/network.ts';
-import type { Repository } from '../../repository.ts';
+import type { ByteRange, Repository } from '../../repository.ts';
 import { parseBucketAddress } from '../bucketAddress.ts';
 import { type StoreFailure, toPortError } from '../bucketFailures.ts';
 import {
   type BucketClient,
   type BucketOptions,
   BucketRepository,
-  type ByteRange,
   type Page,
   type Part,
   type StagedPart,
@@ -16,6 +15,7 @@ import {
 } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import { type Attempt, readChunks } from '../progress.ts';
+import { convertGcsRule } from './lifecycle.ts';
 import { uploadToGcs } from './upload.ts';
 
 /** Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials. */
@@ -28,8 +28,9 @@ export async function openGcsRepository(url: string, options: BucketOptions = {}
 }
 
 /** Throws `PortError` if the rules cannot be read, which needs the permission `storage.buckets.get`. */
-export async function readGcsLifecycle(bucket: string, options: BucketOptions): Promise<LifecycleRule[]> {
-  return await new GcsClient(bucket, options).readLifecycle(options.requestTimeoutMs ?? 30_000);
+export async function readGcsRules(bucket: string, options: BucketOptions) {
+  const rules = await new GcsClient(bucket, options).readLifecycle(options.requestTimeoutMs ?? 30_000);
+  return rules.flatMap(convertGcsRule);
 }
 
 const MAX_SOURCES = 32;

@@ -1,11 +1,5 @@
 import type { LifecycleRule as GcsRule } from '@google-cloud/storage';
-import type { LifecycleRule } from '../../checks/lifecycleRule.ts';
-import type { BucketOptions } from '../bucketRepository.ts';
-import { readGcsLifecycle } from './gcs.ts';
-
-export async function readGcsRules(bucket: string, options: BucketOptions): Promise<LifecycleRule[]> {
-  return (await readGcsLifecycle(bucket, options)).flatMap(convertGcsRule);
-}
+import type { LifecycleRule } from '../bucketRepository.ts';
 
 /** Conditions that only a replaced version, or an object with a custom time, can meet. */
 const NEVER_MET = [

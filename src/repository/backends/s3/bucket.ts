@@ -15,8 +15,9 @@ import {
 import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
 import { errorCodes } from '../../../system/network.ts';
+import type { ByteRange } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
-import type { BucketClient, ByteRange, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
+import type { BucketClient, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
 import type { Attempt } from '../progress.ts';
 import { createS3Client, during, type S3ClientOptions } from './client.ts';
 import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
@@ -97,8 +98,7 @@ export class S3Bucket implements BucketClient {
     const command = new PutObjectCommand({
       ...this.#object(name),
       Body: bytes,
-      ChecksumAlgorithm: 'SHA256',
-      ChecksumSHA256: toBase64(digest),
+      ...checksum(digest),
       ContentType: 'application/json',
       ...this.#encryption,
       ...headers,
@@ -116,13 +116,8 @@ export class S3Bucket implements BucketClient {
     { index, bytes, digest }: Part,
     attempt: Attempt,
   ): Promise<string | undefined> {
-    const command = new UploadPartCommand({
-      ...this.#upload(upload),
-      PartNumber: index + 1,
-      Body: bytes,
-      ChecksumAlgorithm: 'SHA256',
-      ChecksumSHA256: toBase64(digest),
-    });
+    const part = { ...this.#upload(upload), PartNumber: index + 1 };
+    const command = new UploadPartCommand({ ...part, Body: bytes, ...checksum(digest) });
     return (await this.sdk.send(during(attempt, command))).ETag;
   }
 
@@ -231,4 +226,8 @@ interface SdkError {
 
 function toBase64(digest: string): string {
   return Buffer.from(digest, 'hex').toString('base64');
+}
+
+function checksum(digest: string) {
+  return { ChecksumAlgorithm: 'SHA256', ChecksumSHA256: toBase64(digest) } as const;
 }

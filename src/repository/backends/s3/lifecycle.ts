@@ -1,5 +1,5 @@
 import { GetBucketLifecycleConfigurationCommand, type LifecycleRule as S3Rule } from '@aws-sdk/client-s3';
-import type { LifecycleRule } from '../../checks/lifecycleRule.ts';
+import type { LifecycleRule } from '../bucketRepository.ts';
 import { Requester } from '../requester.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
 import { during } from './client.ts';

@@ -1,5 +1,6 @@
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
+import { isProbe } from '../../repository.ts';
 import { type BucketAddress, parseBucketAddress } from '../bucketAddress.ts';
 import { BucketRepository } from '../bucketRepository.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
@@ -13,8 +14,6 @@ import {
   retentionHeaders,
 } from './protection.ts';
 import { type History, isVersioned, PARALLEL_HEADS, S3Versions, type Version } from './versions.ts';
-
-export type { S3Options };
 
 /** How long the probe locks its test object. It must exceed the 15 minutes of clock skew that S3 tolerates. */
 const PROBE_LOCK_MS = 20 * 60_000;
@@ -176,9 +175,4 @@ class LockedRepository extends S3Repository {
   async #findHidden(key: string): Promise<Version | undefined> {
     return isProbe(key) ? undefined : await this.versions.findHidden(await this.history(key));
   }
-}
-
-/** Probe objects are not locked, because they must be deleted. */
-function isProbe(key: string): boolean {
-  return key.startsWith('probe/');
 }

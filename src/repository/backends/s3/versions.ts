@@ -150,10 +150,7 @@ export class S3Versions {
   }
 }
 
-interface Marker {
-  readonly KeyMarker?: string | undefined;
-  readonly VersionIdMarker?: string | undefined;
-}
+type Marker = Pick<ListObjectVersionsCommand['input'], 'KeyMarker' | 'VersionIdMarker'>;
 
 export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
   return id !== undefined && id !== 'null';

@@ -101,16 +101,20 @@ type DataName =
   | { readonly kind: 'segment'; readonly logletId: LogletId; readonly ref: SegmentRef }
   | { readonly kind: 'part'; readonly logletId: LogletId; readonly digest: string };
 
-export function dataOfKey(key: string): DataName | undefined {
+export function objectsIn(names: readonly NamedData[] = []): DataObject[] {
+  return names.flatMap((named) => (named.kind === 'object' ? named.object : []));
+}
+
+export function dataOfKey(key: string): NamedData | undefined {
   const object = objectOfKey(key);
   const loglet = /\/objects\/([0-9A-Z]{26})\/[^/]+$/.exec(key)?.[1];
   if (object !== undefined && loglet !== undefined)
-    return { kind: 'object', logletId: asLogletId(loglet), object };
+    return { key, kind: 'object', logletId: asLogletId(loglet), object };
   const ref = segmentOfKey(key);
-  if (ref !== undefined) return { kind: 'segment', logletId: ref.logletId, ref };
+  if (ref !== undefined) return { key, kind: 'segment', logletId: ref.logletId, ref };
   const [, part, digest] = /\/parts\/([0-9A-Z]{26})-([0-9a-f]{64})\.json$/.exec(key) ?? [];
   if (part === undefined || digest === undefined) return undefined;
-  return { kind: 'part', logletId: asLogletId(part), digest };
+  return { key, kind: 'part', logletId: asLogletId(part), digest };
 }
 
 /**
@@ -131,14 +135,7 @@ const dataManifestSchema = z.strictObject({
    */
   spans: z.array(spanSchema),
   /** Sorted by `from`. The last object may extend beyond the end, but only its entries below the end are used. */
-  objects: z.array(
-    z.strictObject({
-      from: positionSchema,
-      to: positionSchema,
-      sizeBytes: z.number().int().min(1),
-      sha256: digestSchema,
-    }),
-  ),
+  objects: z.array(spanSchema.extend({ sizeBytes: z.number().int().min(1), sha256: digestSchema })),
   digest: digestSchema,
 });
 

@@ -1,6 +1,7 @@
 import { type ArchiveRef, type DataObject, OBJECT_BYTES, type Span } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Entry, Segment } from '../../../core/chain.ts';
+import { toBuffer } from '../../../core/codec/common.ts';
 import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { BackedUpLoglet } from '../../../core/evidence.ts';
@@ -50,11 +51,7 @@ export class LogArchive {
   readonly #objects = new Recent<string, readonly Entry[]>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
 
-  constructor(deps: {
-    readonly repository: Repository;
-    readonly clusterId: ClusterId;
-    readonly objectBytes?: number;
-  }) {
+  constructor(deps: Pick<LogArchive, 'repository' | 'clusterId'> & { readonly objectBytes?: number }) {
     this.repository = deps.repository;
     this.clusterId = deps.clusterId;
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
@@ -77,11 +74,11 @@ export class LogArchive {
     return keys.flatMap((key) => segmentOfKey(key) ?? []);
   }
 
-  /** Finds how far each loglet of one log, or of all logs, is backed up. It takes a single listing. */
-  async loglets(only?: LogId): Promise<BackedUpLoglet[]> {
+  /** Finds how far each loglet of every log is backed up. It takes a single listing. */
+  async loglets(): Promise<BackedUpLoglet[]> {
     const root = allDataPrefix(this.clusterId);
     const found = new Map<string, BackedUpLoglet>();
-    for (const key of await this.#current(only === undefined ? root : dataPrefix(this.clusterId, only))) {
+    for (const key of await this.#current(root)) {
       const named = dataOfKey(key);
       if (named === undefined || named.kind === 'part') continue;
       const logId = key.slice(root.length, key.indexOf('/', root.length)) as LogId;
@@ -125,7 +122,7 @@ export class LogArchive {
   async *names(logId: LogId): AsyncIterable<NamedData> {
     for await (const key of this.repository.list(dataPrefix(this.clusterId, logId))) {
       const named = dataOfKey(key);
-      if (named !== undefined) yield { key, ...named };
+      if (named !== undefined) yield named;
     }
   }
 
@@ -150,8 +147,12 @@ export class LogArchive {
       const bytes = await this.repository.get(key);
       if (bytes === undefined) throw gone(key);
       const { clusterId } = this;
-      const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-      return named(key, () => decodeDataObject(buffer, { clusterId, logId, logletId, ...object }));
+      try {
+        return decodeDataObject(toBuffer(bytes), { clusterId, logId, logletId, ...object });
+      } catch (error) {
+        if (!isPortError(error)) throw error;
+        throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
+      }
     });
   }
 
@@ -242,15 +243,6 @@ function spanOf(entries: readonly Entry[]): Span {
   const first = entries[0];
   if (first === undefined) throw new Error('a data object must have at least one entry');
   return { from: first.position, to: first.position + BigInt(entries.length) };
-}
-
-function named<T>(key: string, decode: () => T): T {
-  try {
-    return decode();
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    throw new PortError(error.failure, { subject: `read ${key}`, message: error.message, cause: error });
-  }
 }
 
 function gone(key: string): PortError {

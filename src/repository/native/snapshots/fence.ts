@@ -16,7 +16,6 @@ import {
   claimSchema,
   decodeSigned,
   encodeDocument,
-  type FenceDocument,
   generationsPrefix,
   parseClaimNumber,
   type SnapshotRef,
@@ -68,36 +67,19 @@ export async function fenceLog(
   return { logId, fences, newest: await newestSnapshot(writer, logId) };
 }
 
+/** Writes the fence at the first version, from `last` on, that no other kind of document occupies. */
 async function fenceGeneration(writer: SnapshotWriter, last: SnapshotRef, recovery: Generation) {
   let ref = last;
   for (let chases = 0; chases < CHASES; chases += 1) {
-    const there = await occupy(writer, ref, recovery);
-    if (there.fence !== undefined) return { ref, recovery: there.fence.recovery };
-    ref = { ...ref, version: there.next };
+    const found = await findDocument(writer, ref);
+    const fence = fenceDocument(writer, ref, recovery);
+    const there = found ? intactObject(writer, found) : ((await putDocument(writer, fence)) ?? fence);
+    if (there.kind === 'fence') return { ref, recovery: there.recovery };
+    ref = { ...ref, version: there.kind === 'opening' ? there.generationStart : ref.version + 1 };
   }
   throw new DrError('E_REPOSITORY_UNSAFE', {
     message: `Could not close ${describeRef(ref)} in ${writer.repository.url}, because another process kept writing there. Generations that were already closed stay closed.`,
   });
-}
-
-/** Writes the fence at `ref`. If another kind of document is there, returns the next version to try. */
-async function occupy(
-  writer: SnapshotWriter,
-  ref: SnapshotRef,
-  recovery: Generation,
-): Promise<{ fence: FenceDocument } | { fence: undefined; next: number }> {
-  const found = await findDocument(writer, ref);
-  const fence = fenceDocument(writer, ref, recovery);
-  const there = found === undefined ? await putDocument(writer, fence) : intactObject(writer, found);
-  if (there === undefined) return { fence };
-  switch (there.kind) {
-    case 'fence':
-      return { fence: there };
-    case 'opening':
-      return { fence: undefined, next: there.generationStart };
-    default:
-      return { fence: undefined, next: ref.version + 1 };
-  }
 }
 
 function assertLatest(writer: SnapshotWriter, recovery: Generation, known: readonly Generation[]): void {

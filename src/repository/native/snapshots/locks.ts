@@ -3,11 +3,11 @@ import type { Chain } from '../../../core/chain.ts';
 import { grouped, largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { NativePoint } from '../../restorePoint.ts';
 import { listRetentionKeys } from '../../retentionPolicy.ts';
-import { type NamedData, objectKey } from '../data/format.ts';
+import { objectKey, objectsIn } from '../data/format.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import {
   configPrefix,
@@ -86,14 +86,12 @@ async function listLogKeys(store: SnapshotStore, refs: readonly SnapshotRef[]): 
 /** Lists the manifests of the chain's segments, and the objects that hold its untrimmed entries. */
 async function listDataKeys(archive: LogArchive, chain: Chain): Promise<string[]> {
   const { logId, trimPoint, segments } = chain;
-  const all: NamedData[] = [];
-  for await (const named of archive.names(logId)) all.push(named);
-  const byLoglet = grouped(all, ({ logletId }) => logletId);
+  const byLoglet = grouped(await toArray(archive.names(logId)), ({ logletId }) => logletId);
   const keys: string[] = [];
   for (const { logletId, start, end, archive: archived } of segments) {
     if (end !== undefined && end <= trimPoint) continue;
     const stored = byLoglet.get(logletId) ?? [];
-    const objects = stored.flatMap((named) => (named.kind === 'object' ? [named.object] : []));
+    const objects = objectsIn(stored);
     const to = objects.map((object) => object.to).reduce(largest, start);
     // Small objects that were merged into a larger one are left out, so that a prune can delete them.
     const needed = new Set(coverageOf(objects, { from: largest(start, trimPoint), to }).used);

@@ -183,3 +183,8 @@ export function wrongRepository(
     context: { logId, required: repositoryId, found: found ?? null },
   });
 }
+
+export function sound(store: SnapshotStore, found: Found): LogDocument {
+  if ('problem' in found) throw badSnapshot(store, found.ref, found.problem);
+  return found.document;
+}

@@ -6,9 +6,9 @@ import {
   type Generation,
   greatestGeneration,
 } from '../../../core/generation.ts';
-import type { ClusterId, LogId } from '../../../core/ids.ts';
+import type { LogId } from '../../../core/ids.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
-import type { Clock, Random } from '../../../system/ports.ts';
+import type { Random } from '../../../system/ports.ts';
 import { createObject, type SnapshotWriter } from '../../documents.ts';
 import {
   ensureRepositoryIdentity,
@@ -55,14 +55,7 @@ export class Snapshots {
   readonly #writer: SnapshotWriter;
   readonly #random: Random;
 
-  constructor(deps: {
-    readonly repository: Repository;
-    readonly clusterId: ClusterId;
-    readonly clock: Clock;
-    readonly random: Random;
-    /** Describes the writer to operators, such as `vlog-dr backup on host-1`. */
-    readonly writtenBy: string;
-  }) {
+  constructor(deps: SnapshotWriter & { readonly random: Random }) {
     const { random, ...writer } = deps;
     this.repository = deps.repository;
     this.#writer = writer;

@@ -26,6 +26,7 @@ import {
   findDocument,
   findLastSnapshot,
   givenUp,
+  sound,
 } from './read.ts';
 import { type Previous, prepareSnapshot, restoreParts } from './writeParts.ts';
 
@@ -230,11 +231,6 @@ function assertHolds(writer: SnapshotWriter, chain: Chain, there: LogDocument): 
     ours,
     theirs: there.kind === 'snapshot' ? there.chainDigest : there.digest,
   });
-}
-
-export function sound(writer: SnapshotWriter, found: Found): LogDocument {
-  if ('problem' in found) throw badSnapshot(writer, found.ref, found.problem);
-  return found.document;
 }
 
 /** Like `sound`, but accepts a snapshot whose parts are unreadable. Writing the next version does not need them. */

@@ -62,18 +62,18 @@ export async function prepareSnapshot(
   const stored = await storeParts(writer, chain, previous);
   const parts = stored.map(({ part }) => part);
   await writer.repository.locks?.extend(parts.flatMap((part) => partKeys(writer.clusterId, chain, part)));
-  const { segments, ...head } = chain;
   const fields = { ...snapshotFields(writer, chain, previous), schemaVersion: 2 as const, parts };
-  const newest = segmentsIn(chain, { from: parts.at(-1)?.to ?? 0, to: lastSegment(chain).index + 1 });
-  const snapshot: CompactSnapshot = withDigest({
-    ...fields,
-    head,
-    firstIndex: segments[0]?.index ?? 0,
-    packed: packSegments(newest),
-  });
+  const snapshot: CompactSnapshot = withDigest({ ...fields, ...compactChain(chain, parts) });
   const bytes = encodeDocument(snapshot);
   const sizeBytes = bytes.length + sumBy(stored, ({ writtenBytes }) => writtenBytes);
   return { document: { ...fields, chain, digest: snapshot.digest }, bytes, sizeBytes };
+}
+
+/** The fields in which a compact snapshot stores the part of its chain that `parts` does not hold. */
+export function compactChain(chain: Chain, parts: readonly PartRef[]) {
+  const { segments, ...head } = chain;
+  const newest = segmentsIn(chain, { from: parts.at(-1)?.to ?? 0, to: lastSegment(chain).index + 1 });
+  return { head, firstIndex: segments[0]?.index ?? 0, packed: packSegments(newest) };
 }
 
 interface StoredPart {
