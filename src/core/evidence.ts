@@ -90,7 +90,6 @@ export interface RepositoryEvidence {
    * put-if-absent.
    */
   readonly canFence: boolean;
-  readonly whyNot?: string;
   /** The reason why the repository is readable but not writable: it is full, or this account has read-only access. */
   readonly readOnly?: string;
   readonly greatestClaim?: Generation;

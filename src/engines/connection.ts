@@ -1,11 +1,12 @@
 import type { Config, RestateConfig } from '../config/config.ts';
+import { omitUndefined } from '../core/compare.ts';
 import type { LogId } from '../core/ids.ts';
 import { VirtualLog } from '../log/client/virtualLog.ts';
 import type { ChainCache } from '../log/metaStore.ts';
 import type { Repository } from '../repository/repository.ts';
 import type { SetBackups } from '../repository/restate/registerSets.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
-import type { Cluster } from './native/cluster.ts';
+import { type Cluster, clientPorts } from './native/cluster.ts';
 import type { NodeControl, RestateCluster } from './restate/cluster.ts';
 import type { RestateDeps } from './restate/observe/observe.ts';
 
@@ -46,36 +47,17 @@ export function openLog(
 ): VirtualLog {
   const { appendMs, suspectMs } = config.timeouts;
   return new VirtualLog({
+    ...clientPorts(cluster),
     logId,
     clusterId: cluster.clusterId,
-    metaStore: cluster.metaStore,
-    logServers: cluster.logServers,
-    ...(cluster.snapshots === undefined ? {} : { snapshots: cluster.snapshots }),
-    ...(cluster.archive === undefined ? {} : { archive: cluster.archive }),
-    clock: cluster.clock,
-    random: cluster.random,
-    reporter: cluster.reporter,
-    policy: cluster.policy,
     patience: { appendTimeoutMs: appendMs, suspectMs },
     append: { mayReconfigure: options.mayReconfigure ?? true },
     ...(options.cached === false ? {} : { chainCache }),
   });
 }
 
-export function restateDeps({
-  config,
-  cluster,
-  processControl,
-  backups,
-  partitionSnapshots,
-}: RestateConnection): RestateDeps {
+export function restateDeps(connection: RestateConnection): RestateDeps {
+  const { config, cluster, processControl, backups, partitionSnapshots } = connection;
   const { name, fingerprint } = config.cluster;
-  return {
-    name,
-    cluster,
-    processControl,
-    ...(fingerprint !== undefined && { fingerprint }),
-    ...(backups !== undefined && { backups }),
-    ...(partitionSnapshots !== undefined && { partitionSnapshots }),
-  };
+  return { name, cluster, processControl, ...omitUndefined({ fingerprint, backups, partitionSnapshots }) };
 }

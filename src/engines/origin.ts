@@ -23,19 +23,11 @@ export function from<T extends object>(part: Part, port: T): T {
 
 /** Like `from`, for a port that is still being opened. A failure to open it is also attributed to `part`. */
 export async function openedFrom<T extends object>(part: Part, opening: Promise<T>): Promise<T> {
-  try {
-    return from(part, await opening);
-  } catch (error) {
-    throw noted(part, error);
-  }
+  return from(part, await opening.catch((error: unknown) => rethrow(part, error)));
 }
 
 function watched(part: Part, answer: unknown): unknown {
-  if (answer instanceof Promise) {
-    return answer.catch((error: unknown) => {
-      throw noted(part, error);
-    });
-  }
+  if (answer instanceof Promise) return answer.catch((error: unknown) => rethrow(part, error));
   return isAsyncIterable(answer) ? items(part, answer) : answer;
 }
 
@@ -43,13 +35,13 @@ async function* items(part: Part, source: AsyncIterable<unknown>): AsyncGenerato
   try {
     yield* source;
   } catch (error) {
-    throw noted(part, error);
+    rethrow(part, error);
   }
 }
 
-function noted(part: Part, error: unknown): unknown {
+function rethrow(part: Part, error: unknown): never {
   if (error instanceof PortError) origins.set(error, part);
-  return error;
+  throw error;
 }
 
 function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {

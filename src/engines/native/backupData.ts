@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import { type Span, without } from '../../core/archive.ts';
+import { type DataObject, type Span, without } from '../../core/archive.ts';
 import { type Chain, endOfSegment, type Segment } from '../../core/chain.ts';
 import { positionSchema } from '../../core/codec/common.ts';
-import { largest } from '../../core/compare.ts';
+import { grouped, largest } from '../../core/compare.ts';
 import { DrError, ignorePortError, messageOf } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { joined } from '../../core/reconstruct/segments.ts';
@@ -67,42 +67,33 @@ const NOTHING = {
 async function backupLog(
   { cluster, archive }: DataBackupDeps,
   logId: LogId,
-  progress: (detail: string) => void,
+  report: (detail: string) => void,
 ): Promise<LogDataBackup> {
   const ctx = logContext(cluster, logId);
   const chain = await ctx.view.fromRegister();
-  const held = byLoglet(await archive.segments(logId));
+  const held = grouped(await archive.segments(logId), ({ logletId }) => logletId);
   const segments = await wantedSegments(ctx, chain);
   const uploads = new TaskPool(UPLOADS);
   const pool = new TaskPool(SEGMENTS);
   const done: SegmentDone[] = [];
-  let sentBytes = 0;
-  let sentObjects = 0;
+  const sent = { sentObjects: 0, sentBytes: 0 };
   for (const { segment, wanted, final } of segments) {
     if (isHeld(held, segment, wanted)) {
       done.push({ ...segment, wanted, gaps: [], unread: [], whole: true });
       continue;
     }
+    const progress = ({ sizeBytes }: DataObject): void => {
+      sent.sentObjects += 1;
+      sent.sentBytes += sizeBytes;
+      report(`segment ${segment.index}, ${sent.sentBytes} bytes sent`);
+    };
     await pool.begin(async () => {
-      const work = {
-        cluster,
-        archive,
-        chain,
-        wanted,
-        final,
-        uploads,
-        loglet: openLoglet(segment, cluster.logServers),
-        progress: ({ sizeBytes }: { sizeBytes: number }) => {
-          sentObjects += 1;
-          sentBytes += sizeBytes;
-          progress(`segment ${segment.index}, ${sentBytes} bytes sent`);
-        },
-      };
-      done.push(await backupSegment(work));
+      const loglet = openLoglet(segment, cluster.logServers);
+      done.push(await backupSegment({ cluster, archive, chain, wanted, final, uploads, loglet, progress }));
     });
   }
   await pool.end();
-  return toResult(chain, done, { sentObjects, sentBytes });
+  return toResult(chain, done, sent);
 }
 
 interface Wanted {
@@ -152,12 +143,6 @@ async function determined(ctx: LogContext, segment: Segment): Promise<Position> 
 async function acknowledgedBy(loglet: Loglet): Promise<Position | undefined> {
   const answer = await ignorePortError(() => loglet.tail());
   return answer?.ok ? answer.value.tail : undefined;
-}
-
-function byLoglet(refs: readonly SegmentRef[]): Map<LogletId, SegmentRef[]> {
-  const map = new Map<LogletId, SegmentRef[]>();
-  for (const ref of refs) map.set(ref.logletId, [...(map.get(ref.logletId) ?? []), ref]);
-  return map;
 }
 
 function isHeld(held: Map<LogletId, SegmentRef[]>, { logletId, end }: Segment, { from }: Span): boolean {

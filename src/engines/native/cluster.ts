@@ -1,4 +1,5 @@
 import type { Chain } from '../../core/chain.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import type { Location } from '../../core/durability.ts';
 import type { EnsembleMember } from '../../core/ensemble.ts';
 import { attempt, DrError, isPortError, NoChange, refusal } from '../../core/errors.ts';
@@ -43,6 +44,14 @@ export interface Cluster {
   readonly reporter: Reporter;
 }
 
+/** The parts of a cluster that the client of a log uses. */
+export function clientPorts(
+  cluster: Cluster,
+): Omit<LogContext, 'logId' | 'patience' | 'view' | 'knownActive'> {
+  const { metaStore, logServers, snapshots, archive, clock, random, reporter, policy } = cluster;
+  return { metaStore, logServers, clock, random, reporter, policy, ...omitUndefined({ snapshots, archive }) };
+}
+
 /**
  * The context for a log's client inside an operation. Chains are cached only if they come from the cluster's own
  * MetaStore.
@@ -52,20 +61,13 @@ export function logContext(
   logId: LogId,
   metaStore: MetaStore = cluster.metaStore,
 ): LogContext {
-  const { logServers, snapshots, archive, clock, random, reporter, policy } = cluster;
   const cache = metaStore === cluster.metaStore ? cluster.chainCache : undefined;
   return {
+    ...clientPorts(cluster),
     logId,
     metaStore,
-    logServers,
-    ...(snapshots && { snapshots }),
-    ...(archive && { archive }),
-    clock,
-    random,
-    reporter,
-    policy,
     patience: DEFAULT_PATIENCE,
-    view: new ChainView({ logId, metaStore, cache, reporter }),
+    view: new ChainView({ logId, metaStore, cache, reporter: cluster.reporter }),
     knownActive: new Set(),
   };
 }
@@ -105,7 +107,8 @@ export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<Creat
  * a server that holds loglets of the log proves that it had one.
  */
 export async function requireRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
-  const chain = await readRegister(cluster, logId);
+  const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
+  if (isPortError(chain)) throw metaStoreFailed(chain, APPENDS_CONTINUE);
   if (chain !== undefined) return chain;
   const holders = await findHolders(cluster, logId);
   if (holders.length === 0)
@@ -117,12 +120,6 @@ export async function requireRegister(cluster: Cluster, logId: LogId): Promise<C
     effect: APPENDS_CONTINUE,
     context: { logId },
   });
-}
-
-async function readRegister(cluster: Cluster, logId: LogId): Promise<Chain | undefined> {
-  const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');
-  if (isPortError(chain)) throw metaStoreFailed(chain, APPENDS_CONTINUE);
-  return chain;
 }
 
 async function findHolders(cluster: Cluster, logId: LogId): Promise<string[]> {

@@ -1,8 +1,13 @@
 import { lastSegment } from '../../core/chain.ts';
-import { isPortError, PortError } from '../../core/errors.ts';
+import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import type { AccessFailure, Observation } from '../../core/evidence.ts';
-import type { ClusterObservation, MetaStoreStatus } from '../../core/findings/clusterState.ts';
-import { type ClusterState, deriveState, withRefused } from '../../core/findings/clusterState.ts';
+import {
+  type ClusterObservation,
+  type ClusterState,
+  deriveState,
+  type MetaStoreStatus,
+  withRefused,
+} from '../../core/findings/clusterState.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import { runChecks } from '../../core/findings/findings.ts';
 import type { LastLoglet } from '../../core/findings/lastLoglet.ts';
@@ -14,7 +19,7 @@ import type { Cluster } from './cluster.ts';
 import { findDifferences } from './compareBackup.ts';
 import { classifyAccessFailure } from './inventories.ts';
 import { withSightings } from './liveness.ts';
-import { observe } from './observe.ts';
+import { observe, type Registers } from './observe.ts';
 
 /**
  * Observes the whole cluster. A MetaStore that denies access or holds corrupt data does not make this fail; it is
@@ -26,7 +31,7 @@ export async function observeCluster(
 ): Promise<ClusterObservation> {
   const reading = new TolerantReading(cluster.metaStore);
   const [observation, health, ensembleMembers] = await Promise.all([
-    observeSteadily(cluster, reading.metaStore).then((seen) => withSightings(cluster, seen)),
+    observeSteadily(cluster, reading).then((seen) => withSightings(cluster, seen)),
     checkHealth(cluster.metaStore),
     cluster.ensemble?.members(),
   ]);
@@ -54,7 +59,7 @@ const MAX_OBSERVATIONS = 3;
  * Observes the cluster again if a loglet seems to be lost. Servers and registers are read concurrently, so a register
  * can name a loglet that was created after its servers answered.
  */
-async function observeSteadily(cluster: Cluster, metaStore: MetaStore): Promise<Observation> {
+async function observeSteadily(cluster: Cluster, metaStore: Registers): Promise<Observation> {
   for (let count = 1; ; count += 1) {
     const observation = await observe(cluster, {}, metaStore);
     const isDoubtful = isAheadOfServers(observation) || isTrimmedBeyondTail(observation);
@@ -93,17 +98,13 @@ function isTrimmedBeyondTail({ servers, registers }: Observation): boolean {
 
 async function checkHealth(metaStore: MetaStore): Promise<MetaStoreStatus> {
   const { kind } = metaStore.description;
-  try {
-    return { kind, ...(await metaStore.health()) };
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    return { kind, health: 'lost', members: [], problem: error.message };
-  }
+  const health = await attempt(() => metaStore.health());
+  if (isPortError(health)) return { kind, health: 'lost', members: [], problem: health.message };
+  return { kind, ...health };
 }
 
 /** Wraps a MetaStore so that one unreadable register does not hide the others. */
-class TolerantReading {
-  readonly metaStore: MetaStore;
+class TolerantReading implements Registers {
   readonly unreadable = new Map<LogId, string>();
   problem: string | undefined;
   accessFailure: AccessFailure | undefined;
@@ -111,20 +112,9 @@ class TolerantReading {
 
   constructor(inner: MetaStore) {
     this.#inner = inner;
-    this.metaStore = {
-      description: inner.description,
-      get: (logId) => this.#get(logId),
-      list: () => this.#list(),
-      marks: () => inner.marks(),
-      compareAndSet: (...args) => inner.compareAndSet(...args),
-      proveWritable: (...args) => inner.proveWritable(...args),
-      history: (...args) => inner.history(...args),
-      health: () => inner.health(),
-      close: () => inner.close(),
-    };
   }
 
-  async #get(logId: LogId) {
+  async get(logId: LogId) {
     try {
       return await this.#inner.get(logId);
     } catch (error) {
@@ -139,7 +129,7 @@ class TolerantReading {
     }
   }
 
-  async #list() {
+  async list() {
     try {
       return await this.#inner.list();
     } catch (error) {

@@ -19,17 +19,9 @@ export interface CopySpan {
   readonly to: Position;
 }
 
-export interface Compared {
+export interface Compared extends Readonly<Tally> {
   readonly copies: number;
   readonly positions: bigint;
-  readonly entries: number;
-  readonly bytes: number;
-  readonly damaged: ReadonlyMap<ServerId, readonly Span[]>;
-  readonly stopped: ReadonlyMap<ServerId, string>;
-  /** Positions at which two intact copies hold different bytes. */
-  readonly different: readonly Span[];
-  /** Positions that some copy should hold, but that no copy returns. */
-  readonly nowhere: readonly Span[];
 }
 
 interface Tally {
@@ -37,7 +29,9 @@ interface Tally {
   bytes: number;
   readonly damaged: Map<ServerId, Span[]>;
   readonly stopped: Map<ServerId, string>;
+  /** Positions at which two intact copies hold different bytes. */
   readonly different: Span[];
+  /** Positions that some copy should hold, but that no copy returns. */
   readonly nowhere: Span[];
 }
 
@@ -63,7 +57,7 @@ export async function compareCopies(
   // Copies of different stripes have no entry in common.
   for (const stripe of new Set(copies.map((copy) => copy.stripe))) {
     const alike = copies.filter((copy) => copy.stripe === stripe);
-    for (const span of heldBy(alike)) await compareSpan(servers, { logletId, copies: alike, ...span }, tally);
+    for (const span of heldBy(alike)) await compareSpan({ servers, logletId, copies: alike, ...span }, tally);
   }
   const positions = positionsIn(heldBy(copies));
   const read = copies.filter((copy) => copy.from < copy.to && !tally.stopped.has(copy.serverId)).length;
@@ -77,6 +71,7 @@ export async function compareCopies(
 }
 
 interface Window extends Span {
+  readonly servers: ReadonlyMap<ServerId, LogServer>;
   readonly logletId: LogletId;
   readonly copies: readonly CopySpan[];
 }
@@ -88,22 +83,18 @@ const PARTS = 8n;
  * Compares digests of ranges, and narrows a differing range down to one window before it transfers entries. A range
  * that is equal on all copies costs a few hundred bytes, whatever its size.
  */
-async function compareSpan(
-  servers: ReadonlyMap<ServerId, LogServer>,
-  span: Window,
-  tally: Tally,
-): Promise<void> {
+async function compareSpan(span: Window, tally: Tally): Promise<void> {
   let length = span.to - span.from;
   for (let from = span.from; from < span.to; ) {
     const to = from + length < span.to ? from + length : span.to;
-    const same = await sameTo(servers, { ...span, from, to }, tally);
+    const same = await sameTo({ ...span, from, to }, tally);
     if (same !== undefined) {
       from = same;
       length = length * PARTS < span.to - span.from ? length * PARTS : span.to - span.from;
     } else if (to - from > WINDOW) {
       length = (to - from) / PARTS > WINDOW ? (to - from) / PARTS : WINDOW;
     } else {
-      await compareWindow(servers, { ...span, from, to }, tally);
+      await compareWindow({ ...span, from, to }, tally);
       from = to;
     }
   }
@@ -113,11 +104,8 @@ async function compareSpan(
  * Returns the position up to which all copies hold the same intact entries, or `undefined` if the digests do not show
  * that.
  */
-async function sameTo(
-  servers: ReadonlyMap<ServerId, LogServer>,
-  { logletId, copies, from, to }: Window,
-  tally: Tally,
-): Promise<Position | undefined> {
+async function sameTo(window: Window, tally: Tally): Promise<Position | undefined> {
+  const { servers, logletId, copies, from, to } = window;
   const asked = copies.filter((copy) => copy.from < to && copy.to > from);
   const areWhole = asked.every(
     (copy) => copy.from <= from && copy.to >= to && !tally.stopped.has(copy.serverId),
@@ -134,19 +122,15 @@ async function sameTo(
   return first.to;
 }
 
-async function compareWindow(
-  servers: ReadonlyMap<ServerId, LogServer>,
-  window: Window,
-  tally: Tally,
-): Promise<void> {
-  const { logletId, from, to } = window;
+async function compareWindow(window: Window, tally: Tally): Promise<void> {
+  const { from, to } = window;
   const asked = window.copies.filter(
     (copy) => copy.from < to && copy.to > from && !tally.stopped.has(copy.serverId),
   );
   const reads = await Promise.all(
     asked.map(async (copy) => {
       const clipped = common(copy, { from, to });
-      const read = await readWindow(servers, { ...copy, logletId }, clipped);
+      const read = await readWindow({ ...window, ...clipped }, copy);
       note(tally, copy.serverId, read);
       return { from: clipped.from, digests: read.digests };
     }),
@@ -202,11 +186,7 @@ interface WindowRead {
  * Reads [from, to) of one copy in bounded memory, and skips damaged entries. The caller must know that the entries are
  * determined.
  */
-async function readWindow(
-  servers: ReadonlyMap<ServerId, LogServer>,
-  copy: Pick<CopySpan, 'serverId' | 'stripe'> & { readonly logletId: LogletId },
-  { from, to }: { readonly from: Position; readonly to: Position },
-): Promise<WindowRead> {
+async function readWindow({ servers, logletId, from, to }: Window, copy: CopySpan): Promise<WindowRead> {
   const digests: (string | undefined)[] = [];
   const damaged: Position[] = [];
   let [next, entries, bytes] = [from, 0, 0];
@@ -215,20 +195,14 @@ async function readWindow(
     digests.push(undefined);
     next += 1n;
   };
+  const stop = (stopped: string): WindowRead => ({ digests, damaged, entries, bytes, stopped });
+  const stripe = omitUndefined({ stripe: copy.stripe });
   while (next < to) {
-    const [reply] = await askAll(servers, [copy.serverId], (server) =>
-      server.read({
-        logletId: copy.logletId,
-        from: next,
-        to,
-        maxBytes: CHUNK_BYTES,
-        uncommitted: true,
-        ...omitUndefined({ stripe: copy.stripe }),
-      }),
-    );
+    const request = { logletId, from: next, to, maxBytes: CHUNK_BYTES, uncommitted: true, ...stripe };
+    const [reply] = await askAll(servers, [copy.serverId], (server) => server.read(request));
     if (reply?.kind === 'no' && reply.refusal.code === 'corrupt') isDamaged();
     else if (reply?.kind !== 'yes' || reply.value.entries.length === 0)
-      return { digests, damaged, entries, bytes, stopped: reply ? reason([reply]) : 'it was not asked' };
+      return stop(reply ? describeReplies([reply]) || 'it returned no entries' : 'it was not asked');
     else {
       const before = next;
       for (const entry of reply.value.entries) {
@@ -241,20 +215,8 @@ async function readWindow(
         entries += 1;
         bytes += entry.payload.length;
       }
-      if (next === before)
-        return {
-          digests,
-          damaged,
-          entries,
-          bytes,
-          stopped: `${copy.serverId} returned different positions than requested`,
-        };
+      if (next === before) return stop(`${copy.serverId} returned different positions than requested`);
     }
   }
   return { digests, damaged, entries, bytes };
-}
-
-function reason(replies: Parameters<typeof describeReplies>[0]): string {
-  const message = describeReplies(replies);
-  return message === '' ? 'it returned no entries' : message;
 }

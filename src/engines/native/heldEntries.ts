@@ -76,6 +76,8 @@ function firstHeldAbove(replies: readonly Reply<unknown>[], next: Position, to: 
   }, to);
 }
 
+type Held = { readonly held: Holding; readonly readers: Readers };
+
 interface HeldRequest {
   readonly logId: LogId;
   readonly logletId: LogletId;
@@ -108,10 +110,7 @@ export async function openExport(
 }
 
 /** Finds the stored entries of one loglet, whether or not it is in the chain, and the readers that can return them. */
-export async function findHeld(
-  cluster: Cluster,
-  request: HeldRequest,
-): Promise<{ held: Holding; readers: Readers }> {
+export async function findHeld(cluster: Cluster, request: HeldRequest): Promise<Held> {
   const found = await lookUpHeld(cluster, request);
   if (found !== undefined) return found;
   const where = request.stopped.length === 0 ? 'No reachable server' : 'None of these directories';
@@ -125,7 +124,7 @@ export async function findHeld(
 async function lookUpHeld(
   cluster: Cluster,
   { logId, logletId, stopped }: HeldRequest,
-): Promise<{ held: Holding; readers: Readers } | undefined> {
+): Promise<Held | undefined> {
   const readers: Readers =
     stopped.length === 0 ? cluster.logServers : new Map(stopped.map((one) => [one.serverId, one]));
   const asked = stopped.length === 0 ? cluster : { ...cluster, logServers: new Map() };

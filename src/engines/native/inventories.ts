@@ -42,6 +42,8 @@ export function classifyAccessFailure(error: unknown): AccessFailure | undefined
   return tlsFailure(errorCodes(error)) === undefined ? 'credentials' : 'tls';
 }
 
+const WRONG_DIGEST = 'its descriptor does not match its digest';
+
 async function collect(
   clusterId: ClusterId,
   items: AsyncIterable<InventoryItem>,
@@ -53,32 +55,16 @@ async function collect(
   const loglets: LogletState[] = [];
   const damaged: DamagedRecord[] = [];
   for await (const item of items) {
-    switch (item.item) {
-      case 'server':
-        status = item.status;
-        break;
-      case 'log':
-        trims.push(item.trim);
-        break;
-      case 'loglet':
-        if (isSound(item.state, clusterId)) loglets.push(item.state);
-        else
-          damaged.push({
-            logletId: item.state.descriptor.logletId,
-            descriptorDigest: item.state.descriptorDigest,
-            detail: 'its descriptor does not match its digest',
-          });
-        break;
-      case 'damaged': {
-        const { item: _, ...record } = item;
-        damaged.push(record);
-        break;
-      }
-      case 'checking':
-        break;
-      case 'end':
-        isWhole = true;
-        break;
+    if (item.item === 'server') status = item.status;
+    else if (item.item === 'end') isWhole = true;
+    else if (item.item === 'log') trims.push(item.trim);
+    else if (item.item === 'damaged') {
+      const { item: _, ...record } = item;
+      damaged.push(record);
+    } else if (item.item === 'loglet') {
+      const { descriptor, descriptorDigest } = item.state;
+      if (isSound(item.state, clusterId)) loglets.push(item.state);
+      else damaged.push({ logletId: descriptor.logletId, descriptorDigest, detail: WRONG_DIGEST });
     }
   }
   // Items that are missing from a truncated inventory would look as if they did not exist.
@@ -121,7 +107,8 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
   let numbersTaken: readonly number[] = [];
   try {
     if (only !== undefined) return { ...(await newestSound(snapshots, only)), numbersTaken };
-    const { readOnly, ...guarantees } = await probed(snapshots);
+    // The contents of a full or read-only repository are still evidence, but nothing may rely on a fence in it.
+    const probe = await attempt(() => snapshots.repository.probe());
     // Read the claims before anything that may be damaged, and even if the repository has no identity yet, because a
     // recovery may have started there.
     numbersTaken = await snapshots.claimedNumbers();
@@ -139,8 +126,8 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
     const greatestClaim = await snapshots.greatestClaim(numbersTaken);
     const evidence = repositoryId && {
       repositoryId,
-      ...fenceable(guarantees, rejected),
-      ...(readOnly !== undefined && { readOnly }),
+      canFence: !isPortError(probe) && holdsFence(probe) && rejected.length === 0,
+      ...(isPortError(probe) && { readOnly: probe.message }),
       ...(snapshots.repository.signed && { isSigned: true as const }),
       ...(greatestClaim && { greatestClaim }),
     };
@@ -179,15 +166,8 @@ function passedOver({ repository }: Snapshots): RejectedEvidence[] {
   return (repository.signed?.passedOver ?? []).map((one) => ({ source: 'object', ...one }));
 }
 
-function fenceable(
-  guarantees: RepositoryGuarantees,
-  rejected: readonly RejectedEvidence[],
-): Pick<RepositoryEvidence, 'canFence' | 'whyNot'> {
-  if (rejected.length > 0)
-    return { canFence: false, whyNot: 'The newest snapshot of a log in the repository is damaged.' };
-  const { createIfAbsent, readAfterWrite, listAfterWrite, problems } = guarantees;
-  const canFence = createIfAbsent && readAfterWrite && listAfterWrite;
-  return { canFence, ...(problems.length > 0 && { whyNot: problems.join(' ') }) };
+function holdsFence({ createIfAbsent, readAfterWrite, listAfterWrite }: RepositoryGuarantees): boolean {
+  return createIfAbsent && readAfterWrite && listAfterWrite;
 }
 
 /** Returns the newest intact snapshot as evidence. If the newest snapshot is damaged, that is reported too. */
@@ -203,14 +183,4 @@ async function newestSound(snapshots: Snapshots, logId: LogId) {
 
 function toEvidence({ version, chain, takenAt }: SnapshotDocument): ChainEvidence {
   return { source: 'snapshot', name: `snapshot ${version} of log ${chain.logId}`, chain, takenAt };
-}
-
-/** The contents of a full or read-only repository are still evidence, but nothing may rely on a fence in it. */
-async function probed({
-  repository,
-}: Snapshots): Promise<RepositoryGuarantees & { readonly readOnly?: string }> {
-  const guarantees = await attempt(() => repository.probe());
-  if (!isPortError(guarantees)) return guarantees;
-  const none = { createIfAbsent: false, readAfterWrite: false, listAfterWrite: false, problems: [] };
-  return { ...none, readOnly: guarantees.message };
 }

@@ -7,6 +7,8 @@ import { listed } from '../../core/logNames.ts';
 import { askAll, type Reply } from '../../log/askAll.ts';
 import type { Cluster } from './cluster.ts';
 
+type Servers = Pick<Cluster, 'logServers' | 'clusterId'>;
+
 /** Adds to each unreachable server which of the other servers can reach it. */
 export async function withSightings(cluster: Cluster, observation: Observation): Promise<Observation> {
   const { servers } = observation;
@@ -28,7 +30,7 @@ export async function withSightings(cluster: Cluster, observation: Observation):
 
 /** Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release cannot answer this. */
 async function findSightings(
-  { logServers, clusterId }: Pick<Cluster, 'logServers' | 'clusterId'>,
+  { logServers, clusterId }: Servers,
   { unreachable, witnesses }: Record<'unreachable' | 'witnesses', readonly ServerId[]>,
 ): Promise<Map<ServerId, Sighting>> {
   const sightings = new Map<ServerId, Sighting>();
@@ -52,7 +54,7 @@ async function findSightings(
  * rejects our credentials, or it is a split ensemble. A server that runs on a new disk is no obstacle, because the old store is gone.
  */
 export async function assertNotAlive(
-  cluster: Pick<Cluster, 'logServers' | 'clusterId'>,
+  cluster: Servers,
   stores: readonly { readonly serverId: ServerId; readonly storeId: StoreId }[],
 ): Promise<void> {
   if (stores.length === 0) return;
@@ -85,10 +87,7 @@ export async function assertNotAlive(
 }
 
 /** Throws `E_WRONG_CLUSTER` if a configured address belongs to another cluster. The operator has to settle that before anything is changed. */
-export async function assertOneCluster({
-  logServers,
-  clusterId,
-}: Pick<Cluster, 'logServers' | 'clusterId'>): Promise<void> {
+export async function assertOneCluster({ logServers, clusterId }: Servers): Promise<void> {
   const replies = await askStatus(logServers);
   const foreign = replies.flatMap((reply) =>
     reply.kind === 'yes' && reply.value.clusterId !== clusterId

@@ -20,13 +20,15 @@ import type {
 import type { LogId, ServerId } from '../../core/ids.ts';
 import { isEnsemble, isHosted } from '../../core/logletKinds.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
-import type { InventoryItem } from '../../log/logServer.ts';
+import type { InventoryItem, LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { readBackedUp } from './backedUp.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
 import { readInventory, readNumbersTaken, readRepository } from './inventories.ts';
 
-type Registers = Pick<MetaStore, 'list' | 'get'> & Partial<Pick<MetaStore, 'description'>>;
+export type Registers = Pick<MetaStore, 'list' | 'get'> & Partial<Pick<MetaStore, 'description'>>;
+
+type Survivor = { readonly name: string; readonly metaStore: MetaStore };
 
 /** Evidence beyond the live servers, as the operator names it. */
 export interface ExtraEvidence {
@@ -41,7 +43,7 @@ export interface ExtraEvidence {
   readonly caches?: readonly ChainEvidence[];
   readonly rejected?: readonly RejectedEvidence[];
   /** Surviving members or copies of the lost MetaStore. */
-  readonly metaStores?: readonly { readonly name: string; readonly metaStore: MetaStore }[];
+  readonly metaStores?: readonly Survivor[];
   /** If false, the repository is not used as evidence, as if it were lost too. */
   readonly useRepository?: boolean;
   /** How long each server spends verifying its entries against their checksums. If absent, nothing is verified. */
@@ -67,16 +69,10 @@ export async function observe(
   // meanwhile, so that an unreachable repository costs one timeout.
   const fromRepository = useRepository ? readRepository(cluster, only) : readNumbersTaken(cluster);
   const backedUp = await readBackedUp(useRepository && only === undefined ? cluster : {});
+  const ask = async ([id, server]: [ServerId, LogServer]) =>
+    [id, answerFrom(id, await readInventory(cluster.clusterId, () => server.inventory(query)))] as const;
   const [answers, offline, repository, registers, survivors] = await Promise.all([
-    Promise.all(
-      [...cluster.logServers].map(
-        async ([id, server]) =>
-          [
-            id,
-            answerFrom(id, await readInventory(cluster.clusterId, () => server.inventory(query))),
-          ] as const,
-      ),
-    ),
+    Promise.all([...cluster.logServers].map(ask)),
     Promise.all(
       (extra.dataDirs ?? []).map((dir) => readInventory(cluster.clusterId, dir.inventory, { offline: true })),
     ),
@@ -196,13 +192,7 @@ async function readIfThere(
 }
 
 /** A survivor is evidence but is not authoritative. It holds values that the register had at some time. */
-async function readSurvivor({
-  name,
-  metaStore,
-}: {
-  name: string;
-  metaStore: MetaStore;
-}): Promise<ReadChains> {
+async function readSurvivor({ name, metaStore }: Survivor): Promise<ReadChains> {
   const source = 'metastore';
   const found = await attempt(() => readSound({ source, name }, metaStore));
   return isPortError(found) ? { chains: [], rejected: [{ source, name, problem: found.message }] } : found;
@@ -250,10 +240,7 @@ export const THIS_MACHINE = 'a client of this machine';
  * The chains that this machine last read from the registers. A damaged cache is rejected as evidence, but is not an
  * error.
  */
-async function readCache(
-  { chainCache }: Pick<Cluster, 'chainCache'>,
-  only?: LogId,
-): Promise<{ chains: ChainEvidence[]; rejected: RejectedEvidence[] }> {
+async function readCache({ chainCache }: Pick<Cluster, 'chainCache'>, only?: LogId): Promise<ReadChains> {
   const chains: ChainEvidence[] = [];
   const rejected: RejectedEvidence[] = [];
   const tried = async (name: string, read: () => Promise<void>): Promise<void> => {

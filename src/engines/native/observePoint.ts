@@ -9,7 +9,7 @@ import { loggedIds } from '../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../repository/repository.ts';
 import type { NativePoint } from '../../repository/restorePoint.ts';
 import type { PointItem, PointRef, RestorePoints } from '../../repository/restorePoints.ts';
-import { TaskPool } from '../../system/concurrency.ts';
+import { TaskPool, toArray } from '../../system/concurrency.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Cluster } from './cluster.ts';
 
@@ -56,8 +56,7 @@ export async function observePoint(
   const archive = new LogArchive({ repository, clusterId: point.cluster.id });
   const stage = cluster.reporter.stage('inspecting the repository');
   const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
-  const knownLogs: LogId[] = [];
-  for await (const logId of loggedIds({ repository, clusterId: point.cluster.id })) knownLogs.push(logId);
+  const knownLogs = await toArray(loggedIds(archive));
   stage.done(`${logs.length} logs`);
   const registers = [...(await readAllRegisters(cluster))];
   const live = await probeServers(cluster, cluster.clusterId);

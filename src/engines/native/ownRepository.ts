@@ -1,7 +1,7 @@
-import type { SnapshotPolicy } from '../../core/chain.ts';
+import type { Chain } from '../../core/chain.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { isFailure, NOTHING_WRITTEN } from '../../core/errors.ts';
-import type { ClusterId, LogId } from '../../core/ids.ts';
+import type { LogId } from '../../core/ids.ts';
 import { wrongRepository } from '../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { type Cluster, readRegisters } from './cluster.ts';
@@ -12,6 +12,8 @@ interface Requirement {
   readonly logId: LogId;
   readonly repositoryId: string;
 }
+
+type Sources = Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>;
 
 /**
  * Returns the identity of the backup repository, and assigns one if it has none. It throws if a log requires a
@@ -28,9 +30,7 @@ export async function ownRepository(snapshots: Snapshots, required: readonly Req
  * Returns the repositories that the registers require. If no register can be read, it uses the newest loglet of each
  * log. It is for callers that are about to create a repository and have not yet observed the cluster.
  */
-export async function readRequirements(
-  cluster: Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>,
-): Promise<Requirement[]> {
+export async function readRequirements(cluster: Sources): Promise<Requirement[]> {
   const registers = await readRegisters(cluster.metaStore).catch((error: unknown) => {
     if (isFailure(error)) return [];
     throw error;
@@ -41,24 +41,12 @@ export async function readRequirements(
 }
 
 /** Returns the repository requirement, if any, that a register or a loglet imposes on the log's next loglet. */
-export function toRequirement({
-  logId,
-  snapshots,
-}: {
-  logId: LogId;
-  snapshots: SnapshotPolicy;
-}): Requirement[] {
+export function toRequirement({ logId, snapshots }: Pick<Chain, 'logId' | 'snapshots'>): Requirement[] {
   const { mode, repositoryId } = snapshots;
   return mode === 'required' && repositoryId !== undefined ? [{ logId, repositoryId }] : [];
 }
 
-async function newestDescriptors({
-  clusterId,
-  logServers,
-}: {
-  readonly clusterId: ClusterId;
-  readonly logServers: Cluster['logServers'];
-}): Promise<Descriptor[]> {
+async function newestDescriptors({ clusterId, logServers }: Sources): Promise<Descriptor[]> {
   const answers = await Promise.all(
     [...logServers.values()].map((server) => readInventory(clusterId, () => server.inventory({}))),
   );

@@ -1,14 +1,16 @@
 import { coverageOf, type DataObject } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
-import { type Chain, type Entry, findSegment, type Segment } from '../../core/chain.ts';
+import { type Chain, findSegment, type Segment } from '../../core/chain.ts';
 import type { LogId } from '../../core/ids.ts';
 import { openLoglet } from '../../log/loglets/kinds.ts';
 import { type BrokenManifest, DataCheck } from '../../repository/checks/dataCheck.ts';
 import { hideObjects, KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { encodeDataObject, objectKey } from '../../repository/native/data/format.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { toArray } from '../../system/concurrency.ts';
 import type { DataBackupDeps } from './backupData.ts';
 import { readRegisters } from './cluster.ts';
+import { readSpan } from './readSpan.ts';
 
 /**
  * A backup skips every segment that has a manifest, so the objects that the manifests name must be checked before it.
@@ -87,12 +89,8 @@ async function replaceObject(
   if (segment.kind === 'archive') return false;
   const loglet = openLoglet(segment, cluster.logServers);
   const { from, to } = object;
-  const entries: Entry[] = [];
-  for (let next = from; next < to; next = from + BigInt(entries.length)) {
-    const found = await loglet.read({ from: next, to, determined: true });
-    if (found.read === 'none') return false;
-    for (const entry of found.entries) entries.push(entry);
-  }
+  const entries = (await toArray(readSpan(loglet, object))).flat();
+  if (BigInt(entries.length) < to - from) return false;
   const { clusterId } = archive;
   const { logletId } = segment;
   const bytes = encodeDataObject({ clusterId, logId, logletId, from, to }, entries);

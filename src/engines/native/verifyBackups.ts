@@ -3,7 +3,7 @@ import { type Chain, type RegisterState, registerState, rewrittenSegments } from
 import { attempt, isPortError } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import type { DataManifest, NamedData } from '../../repository/native/data/format.ts';
+import type { DataManifest } from '../../repository/native/data/format.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { LogDocument, SnapshotDocument, SnapshotRef } from '../../repository/native/snapshots/format.ts';
 
@@ -124,40 +124,26 @@ async function verifyLog(
   }
   const { newest, snapshots, gaps, problems } = check;
   const id = newest === undefined ? null : formatId(newest);
-  const register = await readRegister(deps, logId);
-  const chain = register === 'unknown' ? newest?.chain : register.chain;
+  const register = await attempt(() => deps.metaStore.get(logId));
+  const chain = isPortError(register) ? newest?.chain : register;
   const trimPoint = chain?.trimPoint ?? 0n;
   const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId) ?? trimPoint);
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
   const read = data && (await data.turns.take(() => verifyData(data.archive, logId, { chain, from })));
-  const standing =
-    register === 'unknown' ? 'unknown' : REPORTED[registerState(register.chain, newest?.chain)];
+  const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
+  // If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back
+  // does not mean that anything is wrong with the backups.
+  const message = 'The history in the MetaStore differs from this snapshot.';
+  if (standing === 'differs') problems.push({ kind: 'differs', id: id ?? logId, message });
   return {
     logId,
     snapshots,
     gaps,
     newest: id,
     register: standing,
-    problems: [...problems, ...registerProblems(standing, id ?? `${logId}`), ...(read?.problems ?? [])],
+    problems: [...problems, ...(read?.problems ?? [])],
     ...(read && { data: read.data }),
   };
-}
-
-async function readRegister(
-  { metaStore }: BackupDeps,
-  logId: LogId,
-): Promise<'unknown' | { chain: Chain | undefined }> {
-  const chain = await attempt(() => metaStore.get(logId));
-  return isPortError(chain) ? 'unknown' : { chain };
-}
-
-/**
- * Reports a problem only if the two histories differ, because the backup's history may then be the wrong one. A
- * MetaStore that was lost or rolled back does not mean that anything is wrong with the backups.
- */
-function registerProblems(standing: LogVerdict['register'], id: string): LogVerdict['problems'] {
-  if (standing !== 'differs') return [];
-  return [{ kind: 'differs', id, message: 'The history in the MetaStore differs from this snapshot.' }];
 }
 
 type Kind = HistoryProblem['kind'];
@@ -282,12 +268,14 @@ export async function verifyData(
   const manifests: { readonly key: string; readonly manifest: DataManifest }[] = [];
   for await (const named of archive.names(logId)) {
     try {
-      const manifest = await readNamed(archive, logId, named);
-      if (manifest !== undefined) {
+      if (named.kind !== 'object') {
+        const { digest } = named.kind === 'segment' ? named.ref : named;
+        const manifest = await archive.manifest(named.key, digest);
         data.manifests += 1;
         manifests.push({ key: named.key, manifest });
         digests.add(manifest.digest);
-      } else if (named.kind === 'object') {
+      } else {
+        await archive.readObject(logId, named.logletId, named.object);
         data.objects += 1;
         data.bytes += named.object.sizeBytes;
       }
@@ -308,21 +296,4 @@ export async function verifyData(
         `Segment ${index} is read from the repository through manifest ${place.manifest}, which is missing or damaged.`,
       );
   return { data, problems };
-}
-
-/** Returns the manifest, or `undefined` for an intact object. */
-async function readNamed(
-  archive: LogArchive,
-  logId: LogId,
-  named: NamedData,
-): Promise<DataManifest | undefined> {
-  switch (named.kind) {
-    case 'object':
-      await archive.readObject(logId, named.logletId, named.object);
-      return undefined;
-    case 'segment':
-      return await archive.manifest(named.key, named.ref.digest);
-    case 'part':
-      return await archive.manifest(named.key, named.digest);
-  }
 }

@@ -5,8 +5,9 @@ import {
   PutObjectCommand,
 } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import type { S3Options } from '../../../src/repository/backends/s3/bucket.ts';
 import { encryptionProblems } from '../../../src/repository/backends/s3/protection.ts';
-import { openS3Repository, type S3Options } from '../../../src/repository/backends/s3/s3.ts';
+import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { describeWith } from '../../support/programs.ts';
 import { FaultProxy } from '../../support/s3/faultProxy.ts';
 import { type S3, startS3 } from '../../support/s3/s3.ts';

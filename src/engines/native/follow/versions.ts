@@ -1,5 +1,5 @@
 import { type Chain, chainDigest, extendChain, type Segment } from '../../../core/chain.ts';
-import { grouped } from '../../../core/compare.ts';
+import { chunked, grouped } from '../../../core/compare.ts';
 import { type Descriptor, descriptorDigest, toSegment } from '../../../core/descriptor.ts';
 import { isPortError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
@@ -13,6 +13,14 @@ import type { Reporter } from '../../../system/ports.ts';
 /** The maximum number of loglets in one request. */
 const LOGLETS_AT_ONCE = 256;
 
+interface PastVersionsDeps {
+  readonly above: Chain;
+  /** Returns the newest version in the repository. Called lazily, when a reconstruction needs it. */
+  readonly below: () => Promise<Chain | undefined>;
+  readonly history: PastVersion;
+  readonly logServers: ReadonlyMap<ServerId, LogServer>;
+}
+
 /**
  * Supplies past versions of a chain, which must be requested in ascending order. It tries the MetaStore's history
  * first. A version that is missing there is reconstructed from the descriptors on the LogServers, either exactly or not
@@ -20,36 +28,25 @@ const LOGLETS_AT_ONCE = 256;
  */
 export class PastVersions {
   readonly reconstructed: number[] = [];
-  readonly #history: PastVersion;
-  readonly #above: Chain;
-  readonly #logServers: ReadonlyMap<ServerId, LogServer>;
-  readonly #newestSaved: () => Promise<Chain | undefined>;
+  readonly #deps: PastVersionsDeps;
   #below: Chain | undefined;
   #descriptors: Descriptor[] | undefined;
 
-  constructor(deps: {
-    readonly above: Chain;
-    /** Returns the newest version in the repository. Called lazily, when a reconstruction needs it. */
-    readonly below: () => Promise<Chain | undefined>;
-    readonly history: PastVersion;
-    readonly logServers: ReadonlyMap<ServerId, LogServer>;
-  }) {
-    this.#history = deps.history;
-    this.#above = deps.above;
-    this.#newestSaved = deps.below;
-    this.#logServers = deps.logServers;
+  constructor(deps: PastVersionsDeps) {
+    this.#deps = deps;
   }
 
   readonly at: PastVersion = async (version) => {
-    const found = (await this.#history(version)) ?? (await this.#reconstruct(version));
+    const found = (await this.#deps.history(version)) ?? (await this.#reconstruct(version));
     this.#below = found ?? this.#below;
     return found;
   };
 
   async #reconstruct(version: number): Promise<Chain | undefined> {
-    this.#descriptors ??= await readDescriptors(this.#above, this.#logServers);
-    this.#below ??= await this.#newestSaved();
-    const forgotten = { version, below: this.#below, above: this.#above, descriptors: this.#descriptors };
+    const { above, below, logServers } = this.#deps;
+    this.#descriptors ??= await readDescriptors(above, logServers);
+    this.#below ??= await below();
+    const forgotten = { version, below: this.#below, above, descriptors: this.#descriptors };
     const found = extendedBelow(forgotten) ?? witnessed(forgotten);
     if (found !== undefined) this.reconstructed.push(version);
     return found;
@@ -78,8 +75,8 @@ async function readDescriptors(
 
 async function heldBy(server: LogServer, logletIds: readonly LogletId[]): Promise<Descriptor[]> {
   const found: Descriptor[] = [];
-  for (let from = 0; from < logletIds.length; from += LOGLETS_AT_ONCE)
-    for (const { answer } of await server.states(logletIds.slice(from, from + LOGLETS_AT_ONCE)))
+  for (const some of chunked(logletIds, LOGLETS_AT_ONCE))
+    for (const { answer } of await server.states(some))
       if (answer.ok && descriptorDigest(answer.value.descriptor) === answer.value.descriptorDigest)
         found.push(answer.value.descriptor);
   return found;
@@ -181,6 +178,7 @@ function* candidates(forgotten: Forgotten): Generator<Chain> {
   const { version, below, above, descriptors } = forgotten;
   const installed = descriptors.find((one) => belongsTo(one, above, version) && isIn(above, one));
   const older = sameAs(below, above) ? below : undefined;
+  const { frozen: _, dismissed: __, ...unmarked } = above;
   const rules = installed ?? older ?? above;
   for (const last of lastIndexes(forgotten, installed))
     for (const trimPoint of distinct([older?.trimPoint, above.trimPoint, 0n]))
@@ -188,7 +186,7 @@ function* candidates(forgotten: Forgotten): Generator<Chain> {
         for (const dismissed of distinct([older?.dismissed ?? [], above.dismissed ?? []]))
           for (const frozen of [false, true])
             yield {
-              ...withoutMarks(above),
+              ...unmarked,
               version,
               trimPoint,
               retired,
@@ -243,10 +241,6 @@ function belongsTo(descriptor: Descriptor, chain: Chain, version: number): boole
 
 function sameAs(below: Chain | undefined, above: Chain): boolean {
   return below !== undefined && sameGeneration(below.generation, above.generation);
-}
-
-function withoutMarks({ frozen: _, dismissed: __, ...chain }: Chain): Chain {
-  return chain;
 }
 
 function distinct<T>(values: readonly (T | undefined)[]): T[] {

@@ -24,6 +24,7 @@ interface LocalNode extends NodeLocation {
 /** Controls nodes that are processes on this machine, each started with its own Restate configuration file. */
 export class LocalNodeControl implements NodeControl {
   readonly controlledBy = 'tool';
+  readonly marker = readMarker;
   readonly locations: readonly LocalNode[];
   readonly #processes: LocalProcesses;
   readonly #clock: Clock;
@@ -97,10 +98,6 @@ export class LocalNodeControl implements NodeControl {
       subject: `restate ${node.name}`,
       message: `the node was started but is not listening; see its output in ${this.#processes.output(node.name)}`,
     });
-  }
-
-  marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
-    return readMarker(dataDir, nodeName);
   }
 
   async #spawn(node: NodeLocation): Promise<void> {

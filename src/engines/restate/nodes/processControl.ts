@@ -14,6 +14,13 @@ import { commandsFor, defaultDataDir, type NodeCommands } from './printedCommand
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
 
+interface OperatorContext {
+  readonly processControl: ProcessControl;
+  readonly clock: Clock;
+  readonly reporter: Reporter;
+  readonly watch: NodeWatch;
+}
+
 /**
  * Controls nodes that this tool cannot stop or start itself. It prints the exact commands for each node, and continues
  * when it observes their effect at the node's address.
@@ -21,29 +28,16 @@ const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
 export class OperatorNodeControl implements NodeControl {
   readonly controlledBy = 'operator';
   readonly locations: readonly NodeLocation[];
-  readonly #control: ProcessControl;
-  readonly #clock: Clock;
-  readonly #reporter: Reporter;
-  readonly #watch: NodeWatch;
+  readonly marker = readMarker;
+  readonly #context: OperatorContext;
 
-  constructor(
-    locations: readonly NodeLocation[],
-    context: {
-      readonly processControl: ProcessControl;
-      readonly clock: Clock;
-      readonly reporter: Reporter;
-      readonly watch: NodeWatch;
-    },
-  ) {
+  constructor(locations: readonly NodeLocation[], context: OperatorContext) {
     this.locations = locations;
-    this.#control = context.processControl;
-    this.#clock = context.clock;
-    this.#reporter = context.reporter;
-    this.#watch = context.watch;
+    this.#context = context;
   }
 
   async stop(node: NodeLocation): Promise<void> {
-    await this.#watch.ensureStopped(node, () =>
+    await this.#context.watch.ensureStopped(node, () =>
       this.#report(node, ({ stop }) => ['# stop the node and prevent it from restarting:', ...stop]),
     );
   }
@@ -66,25 +60,16 @@ export class OperatorNodeControl implements NodeControl {
     const move = `[ ! -e "$d" ] || mv "$d" ${partial}/ || exit`;
     const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
     // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's data.
-    this.#setAside(
-      node,
-      shellText([
-        'sh',
-        '-c',
-        `[ ! -e ${aside} ] || exit 0; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`,
-      ]),
-      'all its old data',
-    );
+    const script = `[ ! -e ${aside} ] || exit 0; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`;
+    this.#setAside(node, shellText(['sh', '-c', script]), 'all its old data');
   }
 
   async start(node: NodeLocation): Promise<void> {
-    if (await this.#watch.answers(node)) return;
+    if (await this.#context.watch.answers(node)) return;
     this.#report(node, ({ start }) => ['# start the node again with the same settings:', ...start]);
-    await this.#awaitStart(node);
-  }
-
-  marker(dataDir: string, nodeName?: string): ReturnType<NodeControl['marker']> {
-    return readMarker(dataDir, nodeName);
+    if (await pollUntil(this.#context.clock, PATIENCE, () => this.#context.watch.answers(node))) return;
+    const message = `waited an hour for the node to be started, but it does not answer at ${node.address}`;
+    throw new PortError('unavailable', { subject: `restate ${node.name}`, message });
   }
 
   /**
@@ -93,7 +78,7 @@ export class OperatorNodeControl implements NodeControl {
    * directory.
    */
   #setAside(node: NodeLocation, script: string, what: string): string {
-    const dataDir = node.dataDir ?? defaultDataDir(this.#control, node.name);
+    const dataDir = node.dataDir ?? defaultDataDir(this.#context.processControl, node.name);
     const own = ownDirectory(dataDir, node.name);
     this.#report(node, ({ offline }) => [
       `# while the node is stopped, move ${what} aside:`,
@@ -102,16 +87,8 @@ export class OperatorNodeControl implements NodeControl {
     return own;
   }
 
-  async #awaitStart(node: NodeLocation): Promise<void> {
-    if (await pollUntil(this.#clock, PATIENCE, () => this.#watch.answers(node))) return;
-    throw new PortError('unavailable', {
-      subject: `restate ${node.name}`,
-      message: `waited an hour for the node to be started, but it does not answer at ${node.address}`,
-    });
-  }
-
   #report(node: NodeLocation, lines: (commands: NodeCommands) => readonly string[]): void {
-    const commands = commandsFor(this.#control, node);
-    this.#reporter.note([`${commands.where} (${node.address}):`, ...lines(commands)].join('\n    '));
+    const commands = commandsFor(this.#context.processControl, node);
+    this.#context.reporter.note([`${commands.where} (${node.address}):`, ...lines(commands)].join('\n    '));
   }
 }

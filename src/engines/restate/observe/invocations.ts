@@ -1,3 +1,4 @@
+import { chunked } from '../../../core/compare.ts';
 import { isInvocationId } from '../../../core/restate/invocationId.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { PROBE_SERVICE } from '../format/commands.ts';
@@ -59,8 +60,8 @@ const IDS_PER_QUERY = 500;
 /** The status of each of these invocations that exists. */
 export async function readStatuses(tables: Tables, ids: readonly string[]): Promise<Map<string, string>> {
   const statuses = new Map<string, string>();
-  for (let start = 0; start < ids.length; start += IDS_PER_QUERY) {
-    const list = ids.slice(start, start + IDS_PER_QUERY).map((id) => `'${id}'`);
+  for (const some of chunked(ids, IDS_PER_QUERY)) {
+    const list = some.map((id) => `'${id}'`);
     const query = `SELECT id, status FROM sys_invocation_status WHERE id IN (${list.join(', ')})`;
     for (const { id, status } of await tables.queryApplication(query))
       statuses.set(String(id), String(status));

@@ -1,5 +1,5 @@
 import { largest } from '../../../core/compare.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
 import { canWrite, membersOf } from '../../../core/restate/loglets.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -122,15 +122,9 @@ async function readTails(
 ): Promise<Map<bigint, bigint>> {
   const tails = new Map<bigint, bigint>();
   const ids = loglets.map(({ logletId }) => logletId);
-  await Promise.all(
-    witnesses.map(async ({ address }) => {
-      try {
-        for (const { logletId, knownGlobalTail } of await deps.copies(address, ids))
-          tails.set(logletId, largest(tails.get(logletId) ?? 0n, knownGlobalTail));
-      } catch (error) {
-        if (!isPortError(error)) throw error;
-      }
-    }),
-  );
+  const answers = witnesses.map(({ address }) => ignorePortError(() => deps.copies(address, ids)));
+  for (const copies of await Promise.all(answers))
+    for (const { logletId, knownGlobalTail } of copies ?? [])
+      tails.set(logletId, largest(tails.get(logletId) ?? 0n, knownGlobalTail));
   return tails;
 }

@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
-import { open, readFile, stat } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { Decompress } from 'fzstd';
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
@@ -96,14 +97,8 @@ async function compressedMarksIn(file: string): Promise<number[]> {
   return found;
 }
 
-async function readHead(file: string): Promise<Buffer> {
-  const log = await open(file);
-  try {
-    const { buffer, bytesRead } = await log.read(Buffer.alloc(MARK_LOG_BYTES), { position: 0 });
-    return buffer.subarray(0, bytesRead);
-  } finally {
-    await log.close();
-  }
+function readHead(file: string): Promise<Buffer> {
+  return buffer(createReadStream(file, { end: MARK_LOG_BYTES - 1 }));
 }
 
 async function markTable(file: string): Promise<Buffer> {

@@ -109,17 +109,10 @@ export async function observeRestate(
       : observeMarkers(processControl, extra.dataDirs),
     cluster.signsOfLife(nodes),
   ]);
-  const observed = describeNodes({
-    nodes,
-    locations: processControl.locations,
-    markers,
-    stated: extra.stated.nodes,
-  });
+  const { locations, controlledBy } = processControl;
+  const observed = describeNodes({ nodes, locations, markers, stated: extra.stated.nodes });
   const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, observed)];
-  const configured = {
-    name: deps.name,
-    ...(deps.fingerprint !== undefined && { fingerprint: deps.fingerprint }),
-  };
+  const configured = { name: deps.name, ...omitUndefined({ fingerprint: deps.fingerprint }) };
   const marked = markers.map(({ place, marker }) => ({ place, marker }));
   const liveSets = live.map(({ set }) => set);
   const { identity } = identify({ configured, sets: liveSets, markers: marked });
@@ -159,8 +152,8 @@ export async function observeRestate(
     evidence,
     nodes,
     store,
-    locations: processControl.locations,
-    controlledBy: processControl.controlledBy,
+    locations,
+    controlledBy,
     damaged: [
       ...unreadable,
       ...backups.problems,
@@ -304,13 +297,9 @@ function describeNodes(found: {
       ({ nodeName, marker: { nodeName: own } }) => (nodeName ?? own) === node?.name,
     );
     const given = stated.find(({ name }) => name === node?.name);
-    return {
-      address,
-      ...(node !== undefined && { name: node.name }),
-      ...(answer.kind === 'answered' && { ident: answer.ident }),
-      ...(marker !== undefined && { marker: marker.marker }),
-      ...(given !== undefined && { givenId: given.id }),
-    };
+    const ident = answer.kind === 'answered' ? answer.ident : undefined;
+    const known = { name: node?.name, ident, marker: marker?.marker, givenId: given?.id };
+    return { address, ...omitUndefined(known) };
   });
   // Include the nodes without a known address, so that their ids are not given to other nodes.
   const unplaced = stated.filter(({ name }) => !locations.some((node) => node.name === name));

@@ -3,7 +3,7 @@ import type { NodeEvidence, ScatteredCopy, SequencerStatus } from '../../../core
 import { makeLogletId, splitLogletId } from '../../../core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { type Chains, lastReplicated } from '../../../core/restate/values.ts';
+import { lastReplicated } from '../../../core/restate/values.ts';
 import { cachedNodes } from './identity.ts';
 import { type LogletReader, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 
@@ -108,7 +108,12 @@ class History {
       const ends = copies.map(({ logs }) => lastReplicated(logs.get(logId) ?? [])?.index ?? 0);
       this.#ends.set(logId, Math.min(...ends));
     }
-    for (const chains of copies) this.#addNodesets(chains);
+    for (const [logId, segments] of copies.flatMap(({ logs }) => [...logs]))
+      for (const segment of segments) {
+        if (segment.kind !== 'replicated') continue;
+        const logletId = makeLogletId(logId, segment.index);
+        this.#nodesets.set(logletId, new Set([...(this.#nodesets.get(logletId) ?? []), ...segment.nodeset]));
+      }
   }
 
   /** Whether every copy of the chains has a later loglet in the same log. */
@@ -119,14 +124,5 @@ class History {
 
   isNeeded(logletId: bigint, nodeId: number): boolean {
     return !this.isClosed(logletId) || this.#nodesets.get(logletId)?.has(nodeId) === true;
-  }
-
-  #addNodesets({ logs }: Chains): void {
-    for (const [logId, segments] of logs)
-      for (const segment of segments) {
-        if (segment.kind !== 'replicated') continue;
-        const logletId = makeLogletId(logId, segment.index);
-        this.#nodesets.set(logletId, new Set([...(this.#nodesets.get(logletId) ?? []), ...segment.nodeset]));
-      }
   }
 }

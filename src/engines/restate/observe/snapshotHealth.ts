@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { DrError } from '../../../core/errors.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -58,14 +59,7 @@ async function hasAllFiles(repository: Repository, directory: string): Promise<b
     repository.get(`${directory}${METADATA}`),
     listed(repository, directory, (key) => key.slice(directory.length)),
   ]);
-  const metadata = metadataSchema.safeParse(bytes && parseOrUndefined(bytes));
-  return metadata.success && metadata.data.files.every(({ name }) => names.includes(name.replace(/^\//, '')));
-}
-
-function parseOrUndefined(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(new TextDecoder().decode(bytes));
-  } catch {
-    return undefined;
-  }
+  const metadata = tryDecodeJson(metadataSchema, new TextDecoder().decode(bytes));
+  if (metadata === undefined) return false;
+  return metadata.files.every(({ name }) => names.includes(name.replace(/^\//, '')));
 }

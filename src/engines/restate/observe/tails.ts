@@ -97,13 +97,13 @@ async function extensionRefused({ cluster }: RestateDeps, logId: number): Promis
   return isPortError(error) ? `, and a new segment could not be created (${error.message})` : '';
 }
 
-/** The query fails while any node is starting, so it is worth repeating. */
 /**
  * A partition has the same id as its log. A partition without a leader is not called, because the call would wait for
  * one.
  */
 async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
   const replicas = await cluster.replicas();
+  // The query fails while any node is starting, so it is worth repeating.
   if (replicas === undefined)
     return { state: 'unknown', reason: 'replicasUnknown', detail: 'no node reports its replicas' };
   if (!replicas.some((one) => one.partitionId === partitionId && one.leads && one.replay === 'active'))

@@ -13,6 +13,7 @@ import {
 } from '@kubernetes/client-node';
 import type { KubernetesTarget } from '../../../../../config/config.ts';
 import { DrError, ignorePortError, PortError, type PortFailure } from '../../../../../core/errors.ts';
+import { TimedOut, withTimeout } from '../../../../../repository/backends/progress.ts';
 import { COMMAND_TIMEOUT_MS, type Outcome } from '../runner.ts';
 
 /** The part of a WebSocket that we use. The client's own type comes from a package without declarations. */
@@ -62,7 +63,7 @@ export class KubernetesApi {
 
   pod(name: string): Promise<V1Pod | undefined> {
     const request = { namespace: this.namespace, name };
-    return ifFound(call(`get pod ${name}`, () => this.#core.readNamespacedPod(request)));
+    return callIfFound(`get pod ${name}`, () => this.#core.readNamespacedPod(request));
   }
 
   async pods(labelSelector?: string): Promise<V1Pod[]> {
@@ -97,7 +98,7 @@ export class KubernetesApi {
     const { name = '', uid = '' } = metadata;
     const body = { preconditions: { uid }, ...(gracePeriodSeconds !== undefined && { gracePeriodSeconds }) };
     const request = { namespace: this.namespace, name, body };
-    await ifFound(call(`delete pod ${name}`, () => this.#core.deleteNamespacedPod(request)));
+    await callIfFound(`delete pod ${name}`, () => this.#core.deleteNamespacedPod(request));
   }
 
   /** Whether our credentials allow a verb on a resource, such as `pods` or `pods/exec`. */
@@ -119,18 +120,9 @@ export class KubernetesApi {
     const onStatus = (reported: V1Status) => {
       status = reported;
     };
+    const target = [this.namespace, pod, container] as const;
     const channel: Channel = await call(`exec in pod ${pod}`, () =>
-      new Exec(this.#config).exec(
-        this.namespace,
-        pod,
-        container,
-        command,
-        stdout,
-        stderr,
-        null,
-        false,
-        onStatus,
-      ),
+      new Exec(this.#config).exec(...target, command, stdout, stderr, null, false, onStatus),
     );
     const timer = setTimeout(() => channel.terminate(), COMMAND_TIMEOUT_MS);
     await new Promise<void>((resolve) => channel.on('close', resolve));
@@ -176,17 +168,15 @@ function loadConfig({ kubeconfig, context }: KubernetesTarget): KubeConfig {
 }
 
 async function call<T>(what: string, request: () => Promise<T>): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error('the request timed out')), REQUEST_TIMEOUT_MS);
-  });
   try {
-    return await Promise.race([request(), timeout]);
+    return await withTimeout(REQUEST_TIMEOUT_MS, request);
   } catch (error) {
-    throw translate(what, error);
-  } finally {
-    clearTimeout(timer);
+    throw translate(what, error instanceof TimedOut ? new Error('the request timed out') : error);
   }
+}
+
+function callIfFound<T>(what: string, request: () => Promise<T>): Promise<T | undefined> {
+  return ignorePortError(() => call(what, request), 'notFound');
 }
 
 /** The cause is not attached, because a WebSocket's error refers to its request, which holds the credentials. */
@@ -206,10 +196,6 @@ function statusMessage({ code, body }: ApiException<unknown>): string {
   } catch {
     return `HTTP ${code}`;
   }
-}
-
-async function ifFound<T>(request: Promise<T>): Promise<T | undefined> {
-  return await ignorePortError(() => request, 'notFound');
 }
 
 /** Returns `null` if the connection broke before the command ended. */
