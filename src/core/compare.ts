@@ -48,3 +48,15 @@ export function chunked<T>(all: readonly T[], size: number): T[][] {
   const length = Math.ceil(all.length / size);
   return Array.from({ length }, (_, index) => all.slice(index * size, (index + 1) * size));
 }
+
+/** Removes items from the front of a queue for as long as they fit in one batch. It always takes the first. */
+export function takeBatch<T>(queue: T[], fits: (item: T, index: number) => boolean): T[] {
+  const count = queue.findIndex((item, index) => !fits(item, index) && index > 0);
+  return queue.splice(0, count < 0 ? queue.length : count);
+}
+
+/** Takes the first item of every queue, then the second of every queue, and so on. */
+export function interleaved<T>(queues: readonly (readonly T[])[]): T[] {
+  const longest = Math.max(0, ...queues.map((queue) => queue.length));
+  return Array.from({ length: longest }, (_, row) => queues.flatMap((queue) => queue[row] ?? [])).flat();
+}

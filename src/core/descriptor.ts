@@ -19,27 +19,14 @@ export const descriptorDigest: (descriptor: Descriptor) => string = digests.of;
 /** For decoders only. Records that the descriptor was decoded from canonical bytes with this digest. */
 export const knowDescriptorDigest: (descriptor: Descriptor, digest: string) => void = digests.know;
 
-function toLineageEntry(segment: Segment): LineageEntry {
-  return {
-    logletId: segment.logletId,
-    index: segment.index,
-    start: segment.start,
-    nodeset: segment.nodeset,
-    durability: segment.durability,
-  };
+function toLineageEntry({ logletId, index, start, nodeset, durability }: Segment): LineageEntry {
+  return { logletId, index, start, nodeset, durability };
 }
 
 /** Returns the segment that a descriptor becomes once it is installed. The segment has no end yet. */
 export function toSegment(descriptor: Descriptor): Segment {
-  return {
-    index: descriptor.index,
-    logletId: descriptor.logletId,
-    kind: descriptor.kind,
-    start: descriptor.start,
-    nodeset: descriptor.nodeset,
-    durability: descriptor.durability,
-    sequencer: descriptor.sequencer,
-  };
+  const { index, logletId, kind, start, nodeset, durability, sequencer } = descriptor;
+  return { index, logletId, kind, start, nodeset, durability, sequencer };
 }
 
 /**

@@ -16,6 +16,8 @@ export type Durability = Frozen<z.infer<typeof durabilitySchema>>;
 /** A rule that a loglet imposes on its successor. */
 export type SuccessorRule = Frozen<z.infer<typeof successorRulesSchema>>[number];
 
+type Located = Pick<NodesetMember, 'serverId' | 'location'>;
+
 /** The kinds of failure domain: a node, a zone with all its nodes, or a region with all its zones. */
 export const SCOPES = ['node', 'zone', 'region'] as const;
 export type Scope = (typeof SCOPES)[number];
@@ -31,10 +33,7 @@ export function zoneOf(location: Location): string {
 }
 
 /** Returns a member's failure domain at this scope, or `undefined` if its location does not specify one. */
-export function domainOf(
-  scope: Scope,
-  { serverId: id, location }: { readonly serverId: ServerId; readonly location: Location },
-): string | undefined {
+export function domainOf(scope: Scope, { serverId: id, location }: Located): string | undefined {
   const [region = '', zone = ''] = location.split('/');
   switch (scope) {
     case 'node':
@@ -57,10 +56,7 @@ export function namedScopes(copies: ScopedCopies): { readonly scope: Scope; read
 }
 
 /** Groups members by their failure domain at this scope. A member whose location specifies none is omitted. */
-export function byDomain<M extends { readonly serverId: ServerId; readonly location: Location }>(
-  scope: Scope,
-  members: readonly M[],
-): Map<string, M[]> {
+export function byDomain<M extends Located>(scope: Scope, members: readonly M[]): Map<string, M[]> {
   return grouped(members, (member) => domainOf(scope, member));
 }
 
@@ -212,18 +208,12 @@ export function ensembleOf({ durability, minNodesetSize }: SuccessorRule): Serve
 }
 
 /** Whether some subset of these servers may be the nodeset of a successor under one of the rules. */
-export function canHostSuccessor(
-  rules: readonly SuccessorRule[],
-  servers: readonly { readonly serverId: ServerId; readonly location: Location }[],
-): boolean {
+export function canHostSuccessor(rules: readonly SuccessorRule[], servers: readonly Located[]): boolean {
   return rules.some((rule) => canHostUnder(rule, servers));
 }
 
 /** Every condition is monotone in the set of servers, so it is enough to check the full set. */
-function canHostUnder(
-  rule: SuccessorRule,
-  servers: readonly { readonly serverId: ServerId; readonly location: Location }[],
-): boolean {
+function canHostUnder(rule: SuccessorRule, servers: readonly Located[]): boolean {
   if (servers.length < Math.max(1, rule.minNodesetSize)) return false;
   const zones = countZones(servers);
   if (zones < rule.minZones) return false;

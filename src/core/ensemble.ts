@@ -91,7 +91,7 @@ interface Store {
  * an ensemble counts only if the log is already on it. Proofs use `canHostSuccessor`, which counts every possibility.
  */
 export function canContinue(chain: Pick<Chain, 'segments' | 'nextRules'>, stores: readonly Store[]): boolean {
-  const logServers = stores.filter(({ kind }) => kind === undefined);
+  const logServers = stores.filter((store) => !isEnsemble(store));
   if (canHostSuccessor(chain.nextRules, logServers)) return true;
   return isHosted(chain.segments.at(-1)) && allowsEnsemble(chain.nextRules, stores);
 }

@@ -28,6 +28,10 @@ export interface TailAnswer {
   readonly closedAt?: Position;
 }
 
+export function tailAnswers(copies: readonly { serverId: ServerId; state: LogletState }[]): TailAnswer[] {
+  return copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+}
+
 /** Converts a copy's state into a `TailAnswer`. */
 export function tailAnswer(
   serverId: ServerId,

@@ -23,13 +23,10 @@ function toleratedFailures(voters: number): number {
 }
 
 /** Explains how many members really vote, and how to give the others a vote. Returns `undefined` if all of them vote. */
-export function describeNonVoters({
-  kind,
-  members,
-}: {
-  readonly kind: string;
-  readonly members: readonly Member[];
-}): string | undefined {
+export function describeNonVoters(
+  store: Pick<MetaStoreHealth, 'members'> & { kind: string },
+): string | undefined {
+  const { kind, members } = store;
   const nonVoters = members.filter(({ isVoter }) => isVoter === false);
   if (nonVoters.length === 0) return undefined;
   const voters = listVoters(members);

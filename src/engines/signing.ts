@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises';
 import type { RepositoryConfig } from '../config/config.ts';
+import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import type { Repository } from '../repository/repository.ts';
 import { EncryptedRepository } from '../repository/signed/encryptedRepository.ts';
@@ -35,26 +36,21 @@ export async function decryptedRepository(
   if (recipients === undefined && identity === undefined)
     return new EncryptedRepository(repository, undefined, tell);
   if (identity === undefined || (recipients === undefined && file !== undefined))
-    throw new DrError('E_CONFIG', {
-      message: `The configuration sets only \`repository.keys.${identity === undefined ? 'recipients' : 'identity'}\`, but a machine that writes to an encrypted repository must also be able to read it. The cluster was not contacted.`,
-      hint: 'Copy both `recipients` and `identity` from another machine. `vlog-dr keys create --encryption` creates them for a new repository.',
-    });
+    throw badCredential(
+      `The configuration sets only \`repository.keys.${identity === undefined ? 'recipients' : 'identity'}\`, but a machine that writes to an encrypted repository must also be able to read it.`,
+      'Copy both `recipients` and `identity` from another machine. `vlog-dr keys create --encryption` creates them for a new repository.',
+    );
   const { ageKeys, identitiesIn, isRecipient } = await import('../repository/signed/age.ts');
   const mistyped = recipients?.find((one) => !isRecipient(one));
-  if (mistyped !== undefined)
-    throw new DrError('E_CONFIG', {
-      message: `${mistyped} is not a valid age recipient. The cluster was not contacted.`,
-    });
+  if (mistyped !== undefined) throw badCredential(`${mistyped} is not a valid age recipient.`);
   const identities = await identitiesIn(await readSecret(identity, 'identity'));
   if (identities === undefined)
-    throw new DrError('E_CONFIG', {
-      message: `${identity} does not contain an age identity (\`AGE-SECRET-KEY-1…\`). The cluster was not contacted.`,
-    });
+    throw badCredential(`${identity} does not contain an age identity (\`AGE-SECRET-KEY-1…\`).`);
   if (recipients !== undefined && !identities.some(({ recipient }) => recipients.includes(recipient)))
-    throw new DrError('E_CONFIG', {
-      message: `The identity in ${identity} belongs to recipient ${identities.map((one) => one.recipient).join(', ')}, which is not in \`repository.keys.recipients\`. This machine would be unable to read its own backups. The cluster was not contacted.`,
-      hint: 'Add the recipient to `recipients` on every machine, or use the identity file of a recipient that is already listed.',
-    });
+    throw badCredential(
+      `The identity in ${identity} belongs to recipient ${identities.map((one) => one.recipient).join(', ')}, which is not in \`repository.keys.recipients\`. This machine would be unable to read its own backups.`,
+      'Add the recipient to `recipients` on every machine, or use the identity file of a recipient that is already listed.',
+    );
   return new EncryptedRepository(repository, ageKeys(recipients ?? [], identities), tell);
 }
 
@@ -63,27 +59,23 @@ export async function readKeys({ trusted, file }: KeysConfig): Promise<Repositor
   if (file === undefined) return { trusted: keys };
   const own = await readPrivateKey(file);
   if (keys.some(({ text }) => text === own.text)) return { trusted: keys, own };
-  throw new DrError('E_CONFIG', {
-    message: `The key in ${file} is ${own.text}, which is not in \`repository.keys.trusted\`. Backups written by this machine would not be trusted. The cluster was not contacted.`,
-    hint: 'Add the key to `repository.keys.trusted` on every machine, or use the file of a key that is already listed.',
-  });
+  throw badCredential(
+    `The key in ${file} is ${own.text}, which is not in \`repository.keys.trusted\`. Backups written by this machine would not be trusted.`,
+    'Add the key to `repository.keys.trusted` on every machine, or use the file of a key that is already listed.',
+  );
 }
 
 function publicKey(text: string): PublicKey {
   const key = PublicKey.parse(text);
   if (key !== undefined) return key;
-  throw new DrError('E_CONFIG', {
-    message: `${text} is not a valid public key. The cluster was not contacted.`,
-  });
+  throw badCredential(`${text} is not a valid public key.`);
 }
 
 /** Errors never reveal the content of the file. */
 export async function readPrivateKey(file: string): Promise<PrivateKey> {
   const key = PrivateKey.fromPem(await readSecret(file, 'private key'));
   if (key !== undefined) return key;
-  throw new DrError('E_CONFIG', {
-    message: `${file} does not contain an Ed25519 key in PEM format. The cluster was not contacted.`,
-  });
+  throw badCredential(`${file} does not contain an Ed25519 key in PEM format.`);
 }
 
 /** The hint for a missing key. A recovery must be possible without the key. */
@@ -93,10 +85,10 @@ const LOST =
 async function readSecret(file: string, what: string): Promise<string> {
   const text = readCredential(file, what, LOST);
   if (isPrivate(await stat(file))) return text;
-  throw new DrError('E_CONFIG', {
-    message: `Other users of this machine can read the ${what} ${file}. The cluster was not contacted.`,
-    hint: `Run \`chmod 600 ${file}\`. If the file may have been read already, see "A key was stolen" in docs/operations/backup.md.`,
-  });
+  throw badCredential(
+    `Other users of this machine can read the ${what} ${file}.`,
+    `Run \`chmod 600 ${file}\`. If the file may have been read already, see "A key was stolen" in docs/operations/backup.md.`,
+  );
 }
 
 /**
@@ -105,4 +97,10 @@ async function readSecret(file: string, what: string): Promise<string> {
  */
 export function isPrivate({ mode, uid }: { readonly mode: number; readonly uid: number }): boolean {
   return (mode & (uid === 0 ? 0o037 : 0o077)) === 0;
+}
+
+/** The error for a credential or key that cannot be used. `problem` is a sentence. */
+function badCredential(problem: string, hint?: string): DrError {
+  const message = `${problem} The cluster was not contacted.`;
+  return new DrError('E_CONFIG', { message, ...omitUndefined({ hint }) });
 }

@@ -1,5 +1,6 @@
 import { attempt, isPortError, NotOffered, type PortError, reasonOf } from '../core/errors.ts';
 import type { ServerId } from '../core/ids.ts';
+import type { ServerStatus } from '../core/logletState.ts';
 import type { Answer, LogServer, Refusal } from './logServer.ts';
 
 /** One server's response, or the reason why there was none. */
@@ -18,6 +19,24 @@ export async function askAll<T, Server = LogServer>(
   ask: (server: Server) => Promise<Answer<T>>,
 ): Promise<Reply<T>[]> {
   return Promise.all([...serverIds].map((serverId) => askOne(logServers.get(serverId), serverId, ask)));
+}
+
+/** Like `askAll`, for a call that a server cannot refuse. */
+export function askEach<T>(
+  logServers: ReadonlyMap<ServerId, LogServer>,
+  serverIds: Iterable<ServerId>,
+  ask: (server: LogServer) => Promise<T>,
+): Promise<Reply<T>[]> {
+  return askAll(logServers, serverIds, async (server) => ({ ok: true, value: await ask(server) }));
+}
+
+export function askStatus(logServers: ReadonlyMap<ServerId, LogServer>): Promise<Reply<ServerStatus>[]> {
+  return askEach(logServers, logServers.keys(), (server) => server.status());
+}
+
+/** Returns the values of the servers that accepted the request. */
+export function valuesIn<T>(replies: readonly Reply<T>[]): T[] {
+  return replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []));
 }
 
 async function askOne<T, Server>(

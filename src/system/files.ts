@@ -83,10 +83,11 @@ export function filesNow<T>(
   read: () => T,
   report: (failure: unknown) => void,
 ): () => T {
-  let seen = stateOf(files);
+  const readState = (): string => files.map(stateOfFile).join(', ');
+  let seen = readState();
   let value = read();
   return () => {
-    const state = stateOf(files);
+    const state = readState();
     if (state === seen) return value;
     seen = state;
     try {
@@ -96,10 +97,6 @@ export function filesNow<T>(
     }
     return value;
   };
-}
-
-function stateOf(files: readonly string[]): string {
-  return files.map(stateOfFile).join(', ');
 }
 
 /** Ignores file errors, because the code that reads the file reports them. */

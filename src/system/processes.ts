@@ -1,4 +1,4 @@
-import { execFile, spawn } from 'node:child_process';
+import { execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { access, constants, open, readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -96,6 +96,8 @@ export async function programInPath(name: string): Promise<string | undefined> {
   return undefined;
 }
 
+type Environment = Pick<SpawnOptions, 'env' | 'cwd'>;
+
 /**
  * Starts a program in its own session, so that it outlives this process and its terminal. Writes the process's identity
  * to `file`, and appends its output to `output`. Returns false if it exited immediately.
@@ -103,16 +105,7 @@ export async function programInPath(name: string): Promise<string | undefined> {
 export async function startInBackground(
   program: string,
   args: readonly string[],
-  {
-    file,
-    output,
-    ...options
-  }: {
-    readonly file: string;
-    readonly output: string;
-    readonly env?: NodeJS.ProcessEnv;
-    readonly cwd?: string;
-  },
+  { file, output, ...options }: { readonly file: string; readonly output: string } & Environment,
 ): Promise<boolean> {
   const log = await open(output, 'a');
   try {

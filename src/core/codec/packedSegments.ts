@@ -103,16 +103,8 @@ export function packSegments(segments: readonly Segment[]): string {
   return deflateSync(json, { strategy: constants.Z_FILTERED }).toString('base64');
 }
 
-function pickDetails({
-  index,
-  logletId,
-  start,
-  end,
-  nodeset,
-  copies,
-  sequencer,
-  ...details
-}: Segment): object {
+function pickDetails(segment: Segment): object {
+  const { index, logletId, start, end, nodeset, copies, sequencer, ...details } = segment;
   return details;
 }
 

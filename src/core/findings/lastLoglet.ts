@@ -14,7 +14,7 @@ import {
 } from '../quorum.ts';
 import { liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
-import { committedLowerBound, tailAnswer } from '../tail.ts';
+import { committedLowerBound, tailAnswers } from '../tail.ts';
 
 /** The value of a log's `taking` if nothing shows whether it takes appends. */
 export const NOT_EXAMINED = 'not examined';
@@ -63,14 +63,13 @@ export function lastLoglet(
     .map((member) => member.serverId)
     .filter((id) => !answering.has(id))
     .sort();
-  const margin = computeMargin({ nodeset: info.nodeset, durability }, answering);
+  const placed = { nodeset: info.nodeset, durability };
+  const margin = computeMargin(placed, answering);
   const unseen = info.nodeset
     .filter(({ serverId, storeId }) => isRunningUnseen(servers.get(serverId), storeId))
     .map(({ serverId }) => serverId);
   const runningMargin =
-    unseen.length === 0
-      ? margin
-      : computeMargin({ nodeset: info.nodeset, durability }, new Set([...answering, ...unseen]));
+    unseen.length === 0 ? margin : computeMargin(placed, new Set([...answering, ...unseen]));
   const full = idsOf(live).filter((id) => {
     const answer = servers.get(id)?.answer;
     return answer?.kind === 'answered' && answer.status.room === 'none';
@@ -181,7 +180,7 @@ export function marginIn(
 
 /** Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged. */
 export function lowerBound({ info, live }: LastLoglet): Position {
-  const answers = live.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(live);
   const { durability } = info;
   const onQuorum =
     durability === undefined ? info.start : committedLowerBound({ ...info, durability }, answers);

@@ -62,7 +62,7 @@ const LISTED = 64;
 /** The search gives up after examining this many sets, and reports that its result is incomplete. */
 const LOOKED_AT = 20_000;
 
-interface FatalLosses {
+export interface FatalLosses {
   /** Smallest first. None contains another. */
   readonly losses: readonly Loss[];
   /** False if there may be more losses than are listed. */

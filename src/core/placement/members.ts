@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, logletIdSchema, positionSchema, serverIdSchema } from '../codec/common.ts';
-import { LEVELS, type Level, type Loss, minimalFatalLosses, type Placed } from './losses.ts';
+import { type FatalLosses, LEVELS, type Level, minimalFatalLosses, type Placed } from './losses.ts';
 import { chooseMembers, isMajority, logletOutcomeSchema } from './tolerance.ts';
 
 /** A member of the MetaStore, or one that might be added. */
@@ -53,9 +53,7 @@ export function assessPlacement(members: readonly PlacedMember[]): MemberPlaceme
   };
 }
 
-export function mergeFatal(
-  found: readonly { readonly losses: readonly Loss[]; readonly complete: boolean }[],
-): MemberPlacement['fatal'] {
+export function mergeFatal(found: readonly FatalLosses[]): MemberPlacement['fatal'] {
   return {
     losses: found.flatMap(({ losses }) => losses),
     complete: found.every(({ complete }) => complete),

@@ -1,3 +1,4 @@
+import { interleaved } from '../compare.ts';
 import { type Durability, type Location, zoneOf } from '../durability.ts';
 import { serverId, storeId } from '../ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../quorum.ts';
@@ -102,9 +103,7 @@ function widest(lost: readonly Server[], most: number, survivors: readonly Serve
 
 /** Orders servers round-robin by zone, with the zones in order of first appearance. */
 function zoneByZone(servers: readonly Server[]): Server[] {
-  const pool = [...byDomain('zone', servers).values()];
-  const longest = Math.max(0, ...pool.map((queue) => queue.length));
-  return Array.from({ length: longest }, (_, row) => pool.flatMap((queue) => queue[row] ?? [])).flat();
+  return interleaved([...byDomain('zone', servers).values()]);
 }
 
 function fromLargeZones(servers: readonly Server[], count: number): readonly Server[] {

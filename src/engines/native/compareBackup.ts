@@ -7,7 +7,7 @@ import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { isEnsemble, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { backedUpOf } from '../../core/reconstruct/backedUp.ts';
 import { type DisplacedEntries, findRolledBackTail } from '../../core/rollback.ts';
-import { tailAnswer } from '../../core/tail.ts';
+import { tailAnswers } from '../../core/tail.ts';
 import { openLoglet, storesOf } from '../../log/loglets/kinds.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -52,7 +52,7 @@ export async function compareWithBackup(
   const to = live.map((object) => object.to).reduce(largest);
   const { copies } = await storesOf(segment, deps.cluster.logServers).states();
   if (copies.length === 0) return { isComplete: false };
-  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const answers = tailAnswers(copies);
   const end = endOfSegment(segment);
   const tail = end === undefined ? findRolledBackTail(segment, answers, to) : undefined;
   const stored = answers.map(({ localTail }) => localTail).reduce(largest);

@@ -3,7 +3,7 @@ import { sha256 } from '../../core/canonical.ts';
 import { crc32c } from '../../core/codec/common.ts';
 import { largest, omitUndefined, smallest } from '../../core/compare.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
-import { askAll, describeReplies } from '../../log/askAll.ts';
+import { askAll, describeReplies, valuesIn } from '../../log/askAll.ts';
 import type { LogServer } from '../../log/logServer.ts';
 
 /** The number of positions that are compared at a time. One digest for each position of each copy is held in memory. */
@@ -113,7 +113,7 @@ async function sameTo(window: Window, tally: Tally): Promise<Position | undefine
   if (!areWhole) return undefined;
   const ids = asked.map((copy) => copy.serverId);
   const replies = await askAll(servers, ids, (server) => server.digest({ logletId, from, to }));
-  const digests = replies.flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []));
+  const digests = valuesIn(replies);
   const [first] = digests;
   const areSame = digests.every((one) => one.sha256 === first?.sha256 && one.to === first.to);
   if (first === undefined || first.to <= from || digests.length < asked.length || !areSame) return undefined;

@@ -2,9 +2,8 @@ import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError, refusal } from '../../core/errors.ts';
 import type { Observation, Sighting } from '../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../core/ids.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
 import { listed } from '../../core/logNames.ts';
-import { askAll, type Reply } from '../../log/askAll.ts';
+import { askEach, askStatus } from '../../log/askAll.ts';
 import type { Cluster } from './cluster.ts';
 
 type Servers = Pick<Cluster, 'logServers' | 'clusterId'>;
@@ -35,10 +34,7 @@ async function findSightings(
 ): Promise<Map<ServerId, Sighting>> {
   const sightings = new Map<ServerId, Sighting>();
   if (unreachable.length === 0) return sightings;
-  const replies = await askAll(logServers, witnesses, async (server) => ({
-    ok: true,
-    value: await server.reachPeers(unreachable),
-  }));
+  const replies = await askEach(logServers, witnesses, (server) => server.reachPeers(unreachable));
   for (const reply of replies) {
     for (const peer of reply.kind === 'yes' ? reply.value : []) {
       if (peer.clusterId !== clusterId) continue;
@@ -104,11 +100,4 @@ export async function assertOneCluster({ logServers, clusterId }: Servers): Prom
     hint: 'Correct these addresses in the configuration, remove them from it, or stop the servers that answer there.',
     context: { found: first.found, configured: clusterId },
   });
-}
-
-function askStatus(logServers: Cluster['logServers']): Promise<Reply<ServerStatus>[]> {
-  return askAll(logServers, logServers.keys(), async (server) => ({
-    ok: true,
-    value: await server.status(),
-  }));
 }

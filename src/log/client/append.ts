@@ -3,9 +3,9 @@ import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { separateStripes } from '../../core/stripes.ts';
-import { inflect } from '../../core/text.ts';
+import { inflect, plural } from '../../core/text.ts';
 import { openLoglet } from '../loglets/kinds.ts';
-import type { AppendOutcome, Refusal } from '../logServer.ts';
+import type { Refusal } from '../logServer.ts';
 import { type LogContext, pause } from './context.ts';
 import { endIsFinal, isKnownActive } from './finality.ts';
 import { complete, reconfigure } from './reconfigure/reconfigure.ts';
@@ -26,10 +26,10 @@ export interface AppendOptions {
 }
 
 type Tried =
-  | { readonly tried: 'acknowledged'; readonly from: Position }
-  | { readonly tried: 'unknown'; readonly from?: Position; readonly reason: string }
+  | { readonly outcome: 'acknowledged'; readonly from: Position }
+  | { readonly outcome: 'unknown'; readonly from?: Position; readonly reason: string }
   /** Certainly not stored. If `refusal` is absent, the server did not respond. */
-  | { readonly tried: 'refused'; readonly refusal?: Refusal; readonly cause?: Error };
+  | { readonly outcome: 'rejected'; readonly refusal?: Refusal; readonly cause?: Error };
 
 /**
  * Appends a batch in order, and follows the log through reconfigurations until the outcome of every payload is known or
@@ -48,8 +48,8 @@ export async function appendBatch(
     const rest = payloads.slice(placed.length);
     if (rest.length === 0) return placed;
     const { segment, tried } = await untilTaken(ctx, rest, { ...options, deadline });
-    if (tried.tried === 'acknowledged') return [...placed, ...acknowledged(tried.from, rest.length)];
-    if (tried.tried === 'refused') return [...placed, ...none(ctx, tried, rest.length)];
+    if (tried.outcome === 'acknowledged') return [...placed, ...acknowledged(tried.from, rest.length)];
+    if (tried.outcome === 'rejected') return [...placed, ...none(ctx, tried, rest.length)];
     placed.push(...(await settle(ctx, segment, tried, { ...options, deadline, count: rest.length })));
     const missing = payloads.length - placed.length;
     if (!options.retryUnknown || ctx.clock.now() >= deadline)
@@ -70,7 +70,7 @@ async function untilTaken(
   for (let tries = 0; ; tries += 1) {
     const segment = await activeSegment(ctx, options);
     const tried = await tryOnce(ctx, segment, payloads);
-    if (tried.tried !== 'refused' || ctx.clock.now() >= options.deadline) return { segment, tried };
+    if (tried.outcome !== 'rejected' || ctx.clock.now() >= options.deadline) return { segment, tried };
     // Only an operator can resolve a split, so waiting helps only if the log has moved off the ensemble.
     const isSplit = tried.cause instanceof EnsembleSplit && !tried.cause.isTransient;
     if (isSplit && isLast(await ctx.view.refreshed(), segment.logletId)) return { segment, tried };
@@ -98,24 +98,13 @@ async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions)
 
 async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uint8Array[]): Promise<Tried> {
   try {
-    return toTried(await openLoglet(segment, ctx.logServers).append(payloads));
+    return await openLoglet(segment, ctx.logServers).append(payloads);
   } catch (error) {
     if (!isPortError(error)) throw error;
     if (error.failure === 'unavailable' || error.failure === 'denied')
-      return { tried: 'refused', cause: error };
+      return { outcome: 'rejected', cause: error };
     // A corrupt response counts as no response: a server received the request and may have stored the entries.
-    return { tried: 'unknown', reason: error.message };
-  }
-}
-
-function toTried(outcome: AppendOutcome): Tried {
-  switch (outcome.outcome) {
-    case 'acknowledged':
-      return { tried: 'acknowledged', from: outcome.from };
-    case 'rejected':
-      return { tried: 'refused', refusal: outcome.refusal };
-    case 'unknown':
-      return { tried: 'unknown', from: outcome.from, reason: outcome.reason };
+    return { outcome: 'unknown', reason: error.message };
   }
 }
 
@@ -170,7 +159,7 @@ async function isInTheWay(
 async function settle(
   ctx: LogContext,
   { logletId }: Segment,
-  tried: Extract<Tried, { tried: 'unknown' }>,
+  tried: Extract<Tried, { outcome: 'unknown' }>,
   options: AppendOptions & { readonly deadline: number; readonly count: number },
 ): Promise<Placed[]> {
   const { from } = tried;
@@ -192,10 +181,10 @@ function acknowledged(from: Position, count: number): Placed[] {
   }));
 }
 
-function none(ctx: LogContext, tried: Exclude<Tried, { tried: 'acknowledged' }>, count: number): Placed[] {
-  const cause = tried.tried === 'refused' ? tried.cause : undefined;
+function none(ctx: LogContext, tried: Exclude<Tried, { outcome: 'acknowledged' }>, count: number): Placed[] {
+  const cause = tried.outcome === 'rejected' ? tried.cause : undefined;
   const error = new DrError('E_APPEND_FAILED', {
-    message: `${inflect(count, '1 entry is', `${count} entries are`)} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
+    message: `${plural(count, 'entry')} ${inflect(count, 'is', 'are')} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
     ...(cause instanceof DrError && { hint: cause.hint }),
     ...(cause instanceof EnsembleSplit && cause.hint !== undefined && { hint: cause.hint }),
     context: { count },
@@ -204,8 +193,8 @@ function none(ctx: LogContext, tried: Exclude<Tried, { tried: 'acknowledged' }>,
   return Array.from({ length: count }, () => ({ placed: 'no', error }));
 }
 
-function whyNot(tried: Exclude<Tried, { tried: 'acknowledged' }>): string {
-  if (tried.tried === 'unknown') return `The loglet ended before the append (${tried.reason}).`;
+function whyNot(tried: Exclude<Tried, { outcome: 'acknowledged' }>): string {
+  if (tried.outcome === 'unknown') return `The loglet ended before the append (${tried.reason}).`;
   if (tried.cause instanceof DrError) return tried.cause.message;
   if (tried.cause !== undefined) return `A call failed (${tried.cause.message}).`;
   return `The sequencer refused (${tried.refusal?.code}).`;

@@ -1,3 +1,4 @@
+import { takeBatch } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
@@ -65,14 +66,12 @@ export class AppendQueue {
   }
 
   #nextBatch(): Waiting[] {
-    let bytes = 0;
-    let entries = 0;
-    const count = this.#waiting.findIndex((one, index) => {
-      bytes += sizeOf(one.payloads);
-      entries += one.payloads.length;
-      return index > 0 && (bytes > LIMITS.batchBytes || entries > LIMITS.batchEntries);
+    let [bytes, entries] = [0, 0];
+    return takeBatch(this.#waiting, ({ payloads }) => {
+      bytes += sizeOf(payloads);
+      entries += payloads.length;
+      return bytes <= LIMITS.batchBytes && entries <= LIMITS.batchEntries;
     });
-    return this.#waiting.splice(0, count < 0 ? this.#waiting.length : count);
   }
 
   async #sendBatch(batch: readonly Waiting[]): Promise<void> {

@@ -1,5 +1,6 @@
 import { type Chain, chainDigest, chainProblems, extendChain, lastSegment } from '../../core/chain.ts';
 import { descriptorDigest, toSegment } from '../../core/descriptor.ts';
+import type { ErrorCode } from '../../core/errorCatalogue.ts';
 import {
   attempt,
   DrError,
@@ -10,12 +11,12 @@ import {
   refusal,
 } from '../../core/errors.ts';
 import { compareGenerations, compareMoments, describeGeneration } from '../../core/generation.ts';
-import type { LogId, ServerId } from '../../core/ids.ts';
+import type { LogId } from '../../core/ids.ts';
 import type { CloseRecord, LogletState } from '../../core/logletState.ts';
 import type { Reporter } from '../../system/ports.ts';
+import { valuesIn } from '../askAll.ts';
 import { storesOf } from '../loglets/kinds.ts';
-import { askStates } from '../loglets/stores.ts';
-import type { LogServer } from '../logServer.ts';
+import { askStates, type Servers } from '../loglets/stores.ts';
 import type { ChainCache, MetaStore } from '../metaStore.ts';
 
 /** The result of reading the register. Only `read` can change the known chain. */
@@ -121,13 +122,8 @@ export class ChainView {
 
   async observe(): Promise<RegisterRead> {
     await this.#readCache();
-    let chain: Chain | undefined;
-    try {
-      chain = await this.#metaStore.get(this.#logId);
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      return { kind: 'unavailable', error };
-    }
+    const chain = await attempt(() => this.#metaStore.get(this.#logId));
+    if (isPortError(chain)) return { kind: 'unavailable', error: chain };
     return chain === undefined ? { kind: 'empty' } : this.learn(chain);
   }
 
@@ -178,27 +174,17 @@ export function metaStoreFailed(
   error: PortError,
   effect: Effect = new NoChange('Nothing was changed; appends continue with the last known chain.'),
 ): DrError {
-  switch (error.failure) {
-    case 'denied':
-      return new DrError('E_DENIED', {
-        message: `The MetaStore denied access (${error.message}).`,
-        effect,
-        cause: error,
-      });
-    case 'corrupt':
-      return new DrError('E_CORRUPT', {
-        message: `The MetaStore's own data is damaged (${error.message}).`,
-        effect,
-        hint: REGISTER_DAMAGED,
-        cause: error,
-      });
-    default:
-      return new DrError('E_METASTORE_UNAVAILABLE', {
-        message: `The MetaStore did not answer (${error.message}).`,
-        effect,
-        cause: error,
-      });
-  }
+  const failed = (code: ErrorCode, what: string, hint?: string): DrError =>
+    new DrError(code, {
+      message: `${what} (${error.message}).`,
+      effect,
+      cause: error,
+      ...(hint && { hint }),
+    });
+  if (error.failure === 'denied') return failed('E_DENIED', 'The MetaStore denied access');
+  if (error.failure === 'corrupt')
+    return failed('E_CORRUPT', "The MetaStore's own data is damaged", REGISTER_DAMAGED);
+  return failed('E_METASTORE_UNAVAILABLE', 'The MetaStore did not answer');
 }
 
 function metaStoreLost(known: Chain): DrError {
@@ -225,8 +211,6 @@ function staleRegister(
     context: { registerVersion: observed.chain.version, knownVersion: known?.version },
   });
 }
-
-type Servers = ReadonlyMap<ServerId, LogServer>;
 
 /**
  * Extends a chain with the loglets that were added after it was read, using only the servers. A close record is written
@@ -276,10 +260,8 @@ async function readState(servers: Servers, { successor }: CloseRecord): Promise<
   const { logletId, nodeset } = successor;
   const members = nodeset.map(({ serverId }) => serverId);
   const replies = await askStates(servers, members, logletId);
-  return replies
-    .flatMap((reply) => (reply.kind === 'yes' ? [reply.value] : []))
-    .find(
-      ({ descriptor, descriptorDigest: claimed }) =>
-        descriptor.logletId === logletId && descriptorDigest(descriptor) === claimed,
-    );
+  return valuesIn(replies).find(
+    ({ descriptor, descriptorDigest: claimed }) =>
+      descriptor.logletId === logletId && descriptorDigest(descriptor) === claimed,
+  );
 }

@@ -84,11 +84,7 @@ export interface LogSnapshots {
 const LONGEST_PAUSE_FACTOR = 16;
 
 /** Sleeps before a retry, with exponential backoff and jitter. */
-export async function pause(
-  { clock, random, patience }: Pick<LogContext, 'clock' | 'random' | 'patience'>,
-  tries: number,
-  signal?: AbortSignal,
-): Promise<void> {
+export async function pause({ clock, random, patience }: LogContext, tries: number): Promise<void> {
   const backOff = { firstMs: patience.retryMs, mostMs: LONGEST_PAUSE_FACTOR * patience.retryMs };
-  await clock.sleep(jitter(random, backOffMs(backOff, tries)), signal);
+  await clock.sleep(jitter(random, backOffMs(backOff, tries)));
 }

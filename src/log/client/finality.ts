@@ -2,7 +2,7 @@ import { type Chain, endOfSegment, type Segment } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../core/quorum.ts';
-import { committedLowerBound, tailAnswer } from '../../core/tail.ts';
+import { committedLowerBound, tailAnswers } from '../../core/tail.ts';
 import { storesOf } from '../loglets/kinds.ts';
 import type { Copy, Responses } from '../loglets/stores.ts';
 import type { LogContext } from './context.ts';
@@ -23,10 +23,7 @@ export function showsUnsealed(segment: Segment, copies: readonly Copy[]): boolea
 
 /** Returns P for one loglet (protocol §4): a commit quorum of the responders stored every entry below it. */
 export function commitBound(segment: Segment, copies: readonly Copy[]): Position {
-  return committedLowerBound(
-    segment,
-    copies.map(({ serverId, state }) => tailAnswer(serverId, state)),
-  );
+  return committedLowerBound(segment, tailAnswers(copies));
 }
 
 /**

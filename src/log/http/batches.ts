@@ -1,3 +1,4 @@
+import { takeBatch } from '../../core/compare.ts';
 import { NotOffered } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 
@@ -125,13 +126,11 @@ export class Batcher<Item, Result> {
   #next(): Waiting<Item, Result>[] {
     const { weigh, alike = () => true } = this.#sharing;
     const first = this.#waiting[0]?.item;
-    let [count, weight] = [0, 0];
-    for (const { item } of this.#waiting) {
+    let weight = 0;
+    return takeBatch(this.#waiting, ({ item }) => {
       weight += weigh(item);
-      if (count > 0 && (weight > 1 || !alike(first as Item, item))) break;
-      count += 1;
-    }
-    return this.#waiting.splice(0, count);
+      return weight <= 1 && alike(first as Item, item);
+    });
   }
 
   async #send(batch: readonly Waiting<Item, Result>[]): Promise<void> {

@@ -1,5 +1,5 @@
 import { sha256 } from '../../core/canonical.ts';
-import { grouped } from '../../core/compare.ts';
+import { grouped, interleaved } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import {
   type Durability,
@@ -14,7 +14,7 @@ import {
   zoneOf,
 } from '../../core/durability.ts';
 import type { Incarnation, LogId, ServerId, StoreId } from '../../core/ids.ts';
-import type { StoreKind } from '../../core/logletKinds.ts';
+import { isEnsemble, type StoreKind } from '../../core/logletKinds.ts';
 import type { Room } from '../../core/logletState.ts';
 
 /** A server that is reachable, admitted and not retired. */
@@ -93,7 +93,7 @@ function sizeOf(choice: NodesetChoice): number {
 function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boolean): NodesetChoice {
   const options = {
     ...all,
-    candidates: all.candidates.filter((one) => one.kind === undefined && mayServe(one)),
+    candidates: all.candidates.filter((one) => !isEnsemble(one) && mayServe(one)),
   };
   const problems: string[] = [];
   for (const attempt of listAttempts(options)) {
@@ -186,9 +186,7 @@ function sizeFor({ size }: NodesetOptions, { durability, rule }: Attempt): numbe
 function overZones(candidates: readonly Candidate[], turn: number): Candidate[] {
   const zones = grouped(byId(candidates), (one) => zoneOf(one.location));
   const names = rotated([...zones.keys()].sort(), turn);
-  const pool = names.map((name) => rotated(zones.get(name) ?? [], turn));
-  const longest = Math.max(0, ...pool.map((queue) => queue.length));
-  return Array.from({ length: longest }, (_, row) => pool.flatMap((queue) => queue[row] ?? [])).flat();
+  return interleaved(names.map((name) => rotated(zones.get(name) ?? [], turn)));
 }
 
 function byId(candidates: readonly Candidate[]): Candidate[] {

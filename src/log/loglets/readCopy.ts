@@ -1,5 +1,6 @@
 import type { Entry } from '../../core/chain.ts';
 import { crc32c } from '../../core/codec/common.ts';
+import { omitUndefined } from '../../core/compare.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { nextOwn, stripeAt } from '../../core/stripes.ts';
 import { askAll, type Reply } from '../askAll.ts';
@@ -87,14 +88,8 @@ async function readOne(
   { logletId, stripe }: Sources,
   { from, to, determined, givenUp }: ReadRequest,
 ): Promise<Answer<readonly Entry[]>> {
-  const request = {
-    logletId,
-    from,
-    to,
-    maxBytes: CHUNK_BYTES,
-    ...(givenUp && { givenUp }),
-    ...(stripe !== undefined && { stripe }),
-  };
+  const optional = omitUndefined({ givenUp: givenUp || undefined, stripe });
+  const request = { logletId, from, to, maxBytes: CHUNK_BYTES, ...optional };
   const answer = await server.read(determined ? { ...request, uncommitted: true } : request);
   if (!answer.ok) return answer;
   const { entries, knownCommitted } = answer.value;

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../core/limits.ts';
+import { isEnsemble } from '../../core/logletKinds.ts';
 import { type Candidate, chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodeset.ts';
 
 type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
@@ -30,7 +31,7 @@ function chooseShared(options: NodesetOptions, count: number): NodesetChoice {
  */
 function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
   const { servers } = options;
-  const usable = options.candidates.filter(({ kind }) => kind === undefined);
+  const usable = options.candidates.filter((one) => !isEnsemble(one));
   const share = Math.floor((servers ?? usable).length / count);
   if (share === 0 || (servers !== undefined && servers.length % count !== 0))
     return none(

@@ -1,4 +1,5 @@
 import type { Entry } from '../../core/chain.ts';
+import { takeBatch } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
 
 /** The entries that a sequencer still keeps, consecutive in [base, end). */
@@ -31,14 +32,11 @@ export class EntryWindow {
   /** As many entries from `from` on as fit within the limits, but at least one if any exists. */
   slice(from: Position, limits: { readonly bytes: number; readonly entries: number }): Entry[] {
     const first = Number(from - this.#base);
-    const taken: Entry[] = [];
     let room = limits.bytes;
-    for (const entry of this.#entries.slice(first, first + limits.entries)) {
-      room -= entry.payload.length;
-      if (taken.length > 0 && room < 0) break;
-      taken.push(entry);
-    }
-    return taken;
+    return takeBatch(this.#entries.slice(first, first + limits.entries), ({ payload }) => {
+      room -= payload.length;
+      return room >= 0;
+    });
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { Entry } from '../../core/chain.ts';
-import { sumBy } from '../../core/compare.ts';
+import { sumBy, takeBatch } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
 import { PortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
@@ -93,13 +93,10 @@ export class GroupCommit {
 
   #take(): Waiting[] {
     let room = BATCH_BYTES;
-    let count = 0;
-    for (const waiting of this.#queue) {
-      room -= waiting.sizeBytes;
-      if (count > 0 && (room < 0 || count >= BATCH_COMMANDS)) break;
-      count += 1;
-    }
-    return this.#queue.splice(0, count);
+    return takeBatch(this.#queue, ({ sizeBytes }, index) => {
+      room -= sizeBytes;
+      return room >= 0 && index < BATCH_COMMANDS;
+    });
   }
 
   async #commit(batch: readonly Waiting[]): Promise<void> {

@@ -4,7 +4,7 @@ import { describeRule } from '../../durability.ts';
 import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../ensemble.ts';
 import type { ObservedServer } from '../../evidence.ts';
 import type { LogId } from '../../ids.ts';
-import { isHosted } from '../../logletKinds.ts';
+import { isEnsemble, isHosted } from '../../logletKinds.ts';
 import { listed } from '../../logNames.ts';
 import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import { replicaGroups } from '../../stripes.ts';
@@ -91,7 +91,7 @@ function inTheWay(
 const successorImpossible = eachLog((log, state) => {
   const { logId, register } = log;
   if (register === undefined || hasPlace(log, state)) return [];
-  const left = placesIn(state).flatMap(({ serverId, kind }) => (kind === undefined ? serverId : []));
+  const left = placesIn(state).flatMap((server) => (isEnsemble(server) ? [] : server.serverId));
   return {
     code: 'SUCCESSOR_IMPOSSIBLE',
     logletId: lastSegment(register).logletId,
@@ -142,7 +142,10 @@ const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
 const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   const usable = [...servers.values()].filter(
     ({ state, server: { answer, kind } }) =>
-      state === 'ok' && kind === undefined && answer.kind === 'answered' && answer.status.room === undefined,
+      state === 'ok' &&
+      !isEnsemble({ kind }) &&
+      answer.kind === 'answered' &&
+      answer.status.room === undefined,
   ).length;
   return logs.flatMap(({ logId, register }): Finding | [] => {
     if (register === undefined || isHosted(lastSegment(register))) return [];

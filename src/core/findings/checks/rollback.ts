@@ -8,7 +8,7 @@ import { backedUpOf } from '../../reconstruct/backedUp.ts';
 import { exportCommand } from '../../reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../reconstruct/overrun.ts';
 import { type DisplacedEntries, findRolledBackTail } from '../../rollback.ts';
-import { tailAnswer } from '../../tail.ts';
+import { tailAnswers } from '../../tail.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
 import { eachLog } from './each.ts';
@@ -28,8 +28,7 @@ export function findRollback({ observation }: ClusterState, log: LogState): Roll
   const backedUp = backedUpOf(observation, logId).find(({ logletId }) => logletId === segment.logletId);
   const committed = largest(register.trimPoint, backedUp?.to ?? 0n);
   if (committed <= segment.start) return undefined;
-  const answers = last.live.map(({ serverId, state }) => tailAnswer(serverId, state));
-  const tail = findRolledBackTail(segment, answers, committed);
+  const tail = findRolledBackTail(segment, tailAnswers(last.live), committed);
   return tail === undefined ? undefined : { tail, committed, isBackedUp: committed > register.trimPoint };
 }
 

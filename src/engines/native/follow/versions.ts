@@ -4,7 +4,7 @@ import { type Descriptor, descriptorDigest, toSegment } from '../../../core/desc
 import { isPortError } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import type { LogletId, ServerId } from '../../../core/ids.ts';
-import { askAll } from '../../../log/askAll.ts';
+import { askEach, valuesIn } from '../../../log/askAll.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
@@ -62,15 +62,11 @@ async function readDescriptors(
     nodeset.map(({ serverId }) => ({ serverId, logletId })),
   );
   const byServer = grouped(copies, ({ serverId }) => serverId);
-  const found = new Map<LogletId, Descriptor>();
-  const replies = await askAll(logServers, byServer.keys(), async (server) => ({
-    ok: true,
-    value: await heldBy(server, byServer.get(server.serverId)?.map(({ logletId }) => logletId) ?? []),
-  }));
-  for (const reply of replies)
-    for (const descriptor of reply.kind === 'yes' ? reply.value : [])
-      found.set(descriptor.logletId, descriptor);
-  return [...found.values()];
+  const replies = await askEach(logServers, byServer.keys(), (server) =>
+    heldBy(server, byServer.get(server.serverId)?.map(({ logletId }) => logletId) ?? []),
+  );
+  const found = valuesIn(replies).flat();
+  return [...new Map(found.map((descriptor) => [descriptor.logletId, descriptor])).values()];
 }
 
 async function heldBy(server: LogServer, logletIds: readonly LogletId[]): Promise<Descriptor[]> {

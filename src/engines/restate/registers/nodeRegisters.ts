@@ -56,9 +56,7 @@ export class NodeRegisters implements RegisterStore {
   async versions(): Promise<ReadonlyMap<string, number>> {
     const asked = await Promise.all(
       (await this.#names()).map(async (key) => {
-        const reply = await this.#through<{ version: { readonly value: number } | null }>('GetVersion', {
-          key,
-        });
+        const reply = await this.#through<Pick<VersionedValue, 'version'>>('GetVersion', { key });
         return [key, reply.version?.value ?? 0] as const;
       }),
     );
@@ -73,11 +71,8 @@ export class NodeRegisters implements RegisterStore {
     const names: string[] = [...FIXED];
     const register = await this.get(PARTITIONS);
     if (register === undefined) {
-      let epoch = `${EPOCH_PREFIX}0`;
-      for (let id = 1; (await this.get(epoch)) !== undefined; id += 1) {
-        names.push(epoch);
-        epoch = `${EPOCH_PREFIX}${id}`;
-      }
+      for (let id = 0; (await this.get(EPOCH_PREFIX + id)) !== undefined; id += 1)
+        names.push(EPOCH_PREFIX + id);
       return names;
     }
     const table = decodePartitionTable(register.bytes);

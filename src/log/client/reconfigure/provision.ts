@@ -11,7 +11,7 @@ import {
 import { type ClusterId, logletId, type Position, type ServerId, type StoreId } from '../../../core/ids.ts';
 import { isHosted } from '../../../core/logletKinds.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
-import { agreed, askAll, describeReplies } from '../../askAll.ts';
+import { agreed, askStatus, describeReplies } from '../../askAll.ts';
 import { LOGLET_KINDS } from '../../loglets/kinds.ts';
 import { type Candidate, type NodesetChoice, rotationOffset, type Striping } from '../../loglets/nodeset.ts';
 import { provision } from '../../loglets/stores.ts';
@@ -111,7 +111,18 @@ export async function provisionSuccessor(
   const failed = new Set<ServerId>(request.exclude);
   let chosen = first;
   for (;;) {
-    const descriptor = describe(ctx, chain, start, { chosen, request, stores });
+    const descriptor = successorDescriptor(chain, start, {
+      logletId: logletId(ctx.random.ulid()),
+      kind: chosen.kind,
+      nodeset: chosen.nodeset,
+      durability: chosen.durability,
+      nextRules: ctx.policy.nextRules,
+      snapshots: ctx.policy.snapshots,
+      sequencer: chosen.sequencer,
+      stores,
+      createdAt: ctx.clock.now(),
+      retired: [...new Set([...chain.retired, ...(request.retire ?? [])])],
+    });
     const replies = await provision(ctx.logServers, chain.generation, descriptor);
     const holding = agreed(replies);
     if (holding.size === descriptor.nodeset.length) return descriptor;
@@ -126,26 +137,6 @@ export async function provisionSuccessor(
       effect: SEALED,
     });
   }
-}
-
-function describe(
-  ctx: LogContext,
-  chain: Chain,
-  start: Position,
-  { chosen, request, stores }: { chosen: Chosen; request: SuccessorRequest; stores: Descriptor['stores'] },
-): Descriptor {
-  return successorDescriptor(chain, start, {
-    logletId: logletId(ctx.random.ulid()),
-    kind: chosen.kind,
-    nodeset: chosen.nodeset,
-    durability: chosen.durability,
-    nextRules: ctx.policy.nextRules,
-    snapshots: ctx.policy.snapshots,
-    sequencer: chosen.sequencer,
-    stores,
-    createdAt: ctx.clock.now(),
-    retired: [...new Set([...chain.retired, ...(request.retire ?? [])])],
-  });
 }
 
 export interface LiveServers {
@@ -168,17 +159,13 @@ export async function probeServers(
   ctx: Pick<LogContext, 'logServers'>,
   clusterId: ClusterId,
 ): Promise<LiveServers> {
-  const replies = await askAll(ctx.logServers, ctx.logServers.keys(), async (server) => ({
-    ok: true,
-    value: await server.status(),
-  }));
+  const replies = await askStatus(ctx.logServers);
   const own = replies
     .flatMap((reply) =>
       reply.kind === 'yes' && reply.value.serverId === reply.serverId ? [reply.value] : [],
     )
     .filter((status) => status.clusterId === clusterId)
     .sort((a, b) => (a.serverId < b.serverId ? -1 : 1));
-  const message = describeReplies(replies);
   return {
     generation: greatestGeneration(own.flatMap((status) => status.generation ?? [])),
     // A store without a generation has forgotten the fence, so it cannot be used until an operator admits it.
@@ -187,7 +174,7 @@ export async function probeServers(
       status.generation === undefined && !status.retired ? [status.serverId] : [],
     ),
     stores: own.map(({ serverId, storeId }) => ({ serverId, storeId })),
-    complaints: message,
+    complaints: describeReplies(replies),
   };
 }
 

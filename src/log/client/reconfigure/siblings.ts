@@ -3,7 +3,7 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
 import type { LogletState, LogTrim } from '../../../core/logletState.ts';
 import { judgeStores, type SiblingCheck, type StoreReport } from '../../../core/siblingCheck.ts';
-import { askAll } from '../../askAll.ts';
+import { askEach } from '../../askAll.ts';
 import type { Copy } from '../../loglets/stores.ts';
 import type { LogServer } from '../../logServer.ts';
 import type { LogContext } from '../context.ts';
@@ -42,10 +42,7 @@ export async function readOutsiders(
   chain: Chain,
   servers: Iterable<ServerId>,
 ): Promise<StoreReport[]> {
-  const replies = await askAll(logServers, servers, async (server) => ({
-    ok: true,
-    value: await listOutsiders(server, chain),
-  }));
+  const replies = await askEach(logServers, servers, (server) => listOutsiders(server, chain));
   return replies.flatMap((reply) => (reply.kind === 'yes' ? (reply.value ?? []) : []));
 }
 

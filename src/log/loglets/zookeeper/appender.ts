@@ -1,4 +1,5 @@
 import { crc32c } from '../../../core/codec/common.ts';
+import { takeBatch } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
@@ -87,12 +88,11 @@ export class Appender {
   /** Takes as many calls as fit in one request, and at least one. */
   #take(): Waiting[] {
     let [bytes, entries] = [0, 0];
-    const firstLeft = this.#queue.findIndex(({ payloads }, index) => {
+    return takeBatch(this.#queue, ({ payloads }) => {
       entries += payloads.length;
       bytes += payloads.reduce((sum, { length }) => sum + ENTRY_HEADER_BYTES + length, 0);
-      return index > 0 && (bytes > REQUEST_BYTES || entries > LIMITS.batchEntries);
+      return bytes <= REQUEST_BYTES && entries <= LIMITS.batchEntries;
     });
-    return this.#queue.splice(0, firstLeft < 0 ? this.#queue.length : firstLeft);
   }
 
   async #appendBatch(payloads: readonly Uint8Array[]): Promise<Position | Refusal> {

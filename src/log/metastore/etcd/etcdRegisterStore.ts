@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { chunked } from '../../../core/compare.ts';
+import { chunked, takeBatch } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type RegisterSet, type RegisterValue, sameRegister } from '../../../core/registerSet.ts';
 import { inFillOrder } from '../../../core/restate/values.ts';
@@ -105,7 +105,8 @@ export class EtcdRegisterStore implements RegisterStore {
         message: `the store is not empty: ${differs} holds a different value`,
       });
     const missing = inFillOrder(set).filter(([key]) => !there.has(key));
-    for (const part of toBatches(missing, this.#options.maxRequestBytes ?? MAX_REQUEST_BYTES)) {
+    while (missing.length > 0) {
+      const part = takeTransaction(missing, this.#options.maxRequestBytes ?? MAX_REQUEST_BYTES);
       const compare = part.map(([key]) => buildGuard(key, undefined));
       const puts = part.flatMap(([key, value]) => buildPuts(key, value));
       if (await this.#change('fill', compare, puts)) continue;
@@ -204,24 +205,11 @@ function versionBytes(version: number): string {
   return buffer.toString('base64');
 }
 
-/** Groups registers, in order, into transactions that respect etcd's limits on both operations and bytes. */
-function toBatches<T extends readonly [string, RegisterValue]>(
-  registers: readonly T[],
-  maxBytes: number,
-): T[][] {
-  const batches: T[][] = [];
+/** Takes the next registers that fit in one transaction, within etcd's limits on both operations and bytes. */
+function takeTransaction<T extends readonly [string, RegisterValue]>(registers: T[], maxBytes: number): T[] {
   let used = 0;
-  for (const register of registers) {
-    const [key, { bytes: value }] = register;
-    const size = value.length + 3 * Buffer.byteLength(key) + OVERHEAD_BYTES;
-    const last = batches.at(-1);
-    if (last !== undefined && last.length < FILL_AT_ONCE && used + size <= maxBytes) {
-      last.push(register);
-      used += size;
-    } else {
-      batches.push([register]);
-      used = size;
-    }
-  }
-  return batches;
+  return takeBatch(registers, ([key, { bytes: value }], index) => {
+    used += value.length + 3 * Buffer.byteLength(key) + OVERHEAD_BYTES;
+    return index < FILL_AT_ONCE && used <= maxBytes;
+  });
 }
