@@ -5,6 +5,7 @@ import { grouped } from './compare.ts';
 import { assertNever } from './errors.ts';
 import { type ServerId, serverId } from './ids.ts';
 import { LIMITS } from './limits.ts';
+import { plural } from './text.ts';
 
 /** A server's location, as `region/zone/rack`. Zones with the same name in different regions are distinct. */
 export type Location = string;
@@ -146,7 +147,7 @@ export function durabilityProblems(policy: Durability, nodeset: readonly Nodeset
 
 function copiesProblems(copies: number, size: number): string[] {
   if (copies < 1) return ['A commit quorum needs at least one copy.'];
-  return copies > size ? [`${copies} copies do not fit on ${size} servers.`] : [];
+  return copies > size ? [`${copies} copies do not fit on ${plural(size, 'server')}.`] : [];
 }
 
 function zonesProblems(policy: { zones: number; copies: number }, zones: number): string[] {

@@ -6,6 +6,7 @@ import { grouped, largest } from '../../core/compare.ts';
 import { DrError, ignorePortError, messageOf } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { joined } from '../../core/reconstruct/segments.ts';
+import { plural } from '../../core/text.ts';
 import { describeReplies } from '../../log/askAll.ts';
 import type { LogContext } from '../../log/client/context.ts';
 import { commitBound, endIsFinal, isKnownActive } from '../../log/client/finality.ts';
@@ -40,7 +41,7 @@ export async function backupData(
     const stage = cluster.reporter.stage(`backing up the entries of log ${logId}`);
     try {
       const result = await backupLog({ cluster, archive }, logId, (detail) => stage.update(detail));
-      stage.done(`${result.sentObjects} objects, ${result.sentBytes} bytes`);
+      stage.done(`${plural(result.sentObjects, 'object')}, ${result.sentBytes} bytes`);
       results.push(result);
     } catch (error) {
       stage.failed(messageOf(error));

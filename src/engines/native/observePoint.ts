@@ -3,6 +3,7 @@ import type { Chain } from '../../core/chain.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
 import { isRestoredFrom } from '../../core/restorePoint.ts';
+import { plural } from '../../core/text.ts';
 import { probeServers } from '../../log/client/reconfigure/provision.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { loggedIds } from '../../repository/native/snapshots/read.ts';
@@ -57,7 +58,7 @@ export async function observePoint(
   const stage = cluster.reporter.stage('inspecting the repository');
   const logs = await mapLimit(point.logs, (log) => heldLog(archive, log));
   const knownLogs = await toArray(loggedIds(archive));
-  stage.done(`${logs.length} logs`);
+  stage.done(`${plural(logs.length, 'log')}`);
   const registers = [...(await readAllRegisters(cluster))];
   const live = await probeServers(cluster, cluster.clusterId);
   return {

@@ -1,5 +1,6 @@
 import { LIMITS } from '../../core/limits.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
+import { plural } from '../../core/text.ts';
 import { type Candidate, chooseNodeset, type NodesetChoice, type NodesetOptions } from './nodeset.ts';
 
 type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }>;
@@ -35,7 +36,7 @@ function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
   const share = Math.floor((servers ?? usable).length / count);
   if (share === 0 || (servers !== undefined && servers.length % count !== 0))
     return none(
-      `${(servers ?? usable).length} servers cannot be divided into ${count} nodesets of equal size.`,
+      `${plural((servers ?? usable).length, 'server')} cannot be divided into ${count} nodesets of equal size.`,
     );
   const groups: Chosen[] = [];
   const isFree = ({ serverId }: Candidate) =>

@@ -1,4 +1,5 @@
 import { GetBucketLifecycleConfigurationCommand, type LifecycleRule as S3Rule } from '@aws-sdk/client-s3';
+import { plural } from '../../../core/text.ts';
 import type { LifecycleRule } from '../bucketRepository.ts';
 import { Requester } from '../requester.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
@@ -35,7 +36,8 @@ export function convertS3Rule(rule: S3Rule, index: number): LifecycleRule[] {
     ['archives', transition],
   ] as const;
   return actions.flatMap(([action, time]) => {
-    if (time?.Days !== undefined) return [{ name, action, when: `after ${time.Days} days`, prefixes }];
+    if (time?.Days !== undefined)
+      return [{ name, action, when: `after ${plural(time.Days, 'day')}`, prefixes }];
     return time?.Date
       ? [{ name, action, when: `from ${time.Date.toISOString().slice(0, 10)} on`, prefixes }]
       : [];

@@ -1,4 +1,5 @@
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import { isProbe } from '../../repository.ts';
 import { type BucketAddress, parseBucketAddress } from '../bucketAddress.ts';
@@ -104,7 +105,7 @@ class LockedRepository extends S3Repository {
     if (!isProbe(key) && (await this.locks.isLocked(key)))
       throw new PortError('denied', {
         subject: `delete ${key}`,
-        message: `the object is protected for ${this.#retention.days} days after the last backup that needs it (\`repository.retention\`)`,
+        message: `the object is protected for ${plural(this.#retention.days, 'day')} after the last backup that needs it (\`repository.retention\`)`,
         hint: 'Run the command again after the retention period has ended.',
       });
     await super.delete(key);
