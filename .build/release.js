@@ -39,6 +39,7 @@ const UNITS = {
   'vlog-dr-backup.service': 'backup-follow.service',
   'vlog-dr-logserver.service': 'vlog-dr-logserver.service',
   'vlog-dr-metastore.service': 'vlog-dr-metastore.service',
+  'vlog-dr-standby.service': 'vlog-dr-standby.service',
 };
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));

@@ -13,6 +13,7 @@ import { COMMAND_TABLE } from './commands.ts';
 import type { AnyConfig, Config, RestateConfig } from './config/config.ts';
 import { nativeOnly } from './config/parse.ts';
 import { omitUndefined } from './core/compare.ts';
+import { refusal } from './core/errors.ts';
 import { parseDuration } from './core/quantities.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
 import { playbooksDir, RunsDirectory } from './plans/runs/directory.ts';
@@ -209,7 +210,7 @@ function withoutOurs(env: ProcessIo['env']): ProcessIo['env'] {
 
 function restateOnly(config: AnyConfig): RestateConfig {
   if (config.driver === 'restate') return config;
-  throw new Error(`${config.file} describes a native cluster`);
+  throw refusal('E_CONFIG', { message: `${config.file} describes a native cluster, not a Restate cluster.` });
 }
 
 const REQUEST_TIMEOUT_MS = 5_000;

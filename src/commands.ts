@@ -25,6 +25,7 @@ import { retire } from './verbs/retire/options.ts';
 import { runs } from './verbs/runs/options.ts';
 import { seal } from './verbs/seal/options.ts';
 import { serve } from './verbs/serve/options.ts';
+import { standby } from './verbs/standby/options.ts';
 import { verify } from './verbs/verify/options.ts';
 
 const GROUPS: Readonly<Record<string, string>> = {
@@ -36,6 +37,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   serve: 'run the servers of a native cluster',
   backups: 'inspect, test and prune backups',
   history: 'look into the past of a Restate cluster',
+  standby: 'keep a warm standby of a Restate cluster, and fail over to it',
   keys: 'manage the keys that sign and encrypt backups',
   'restore-point': 'create and inspect consistent moments of the whole cluster',
 };
@@ -45,7 +47,7 @@ const TASKS: CommandTable['tasks'] = [
   ['Diagnose', ['guide', 'assess', 'doctor', 'verify']],
   ['Resume appends', ['reconfigure', 'seal', 'admit', 'retire', 'fence']],
   ['Recover the MetaStore', ['rebuild-metastore', 'force-new-cluster']],
-  ['Recover lost data', ['repair', 'restore', 'history', 'empty-nodes']],
+  ['Recover lost data', ['repair', 'restore', 'history', 'standby', 'empty-nodes']],
   ['Prepare', ['backup', 'backups', 'restore-point', 'place', 'drill', 'sandbox']],
   ['Run and resume plans', ['playbook', 'runs', 'apply']],
   ['Set up and operate', ['init', 'keys', 'log', 'serve', 'schema', 'completion']],
@@ -97,6 +99,7 @@ const COMMANDS = [
   ...repair,
   ...restore,
   ...history,
+  ...standby,
   ...emptyNodes,
   ...runs,
   ...sandbox,

@@ -85,6 +85,7 @@ import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
 import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
 import { sealResultSchema } from './verbs/seal/native/plan.ts';
 import { endLogPlanSchema } from './verbs/seal/restate/plan.ts';
+import { promoteResultSchema, standbyEventSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
 import { ackedResultSchema, verificationSchema } from './verbs/verify/result.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
@@ -190,6 +191,10 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'sandbox-strand': sandboxStrandSchema,
   'sandbox-up': sandboxStatusSchema,
   'sandbox-wipe': sandboxVerbSchema,
+  'standby-follow': standbyEventSchema,
+  'standby-promote': promoteResultSchema,
+  'standby-status': standbyStatusSchema,
+  'standby-switchover': promoteResultSchema,
   verify: z.union([verificationSchema, ackedResultSchema]),
 };
 

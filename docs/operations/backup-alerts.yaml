@@ -14,6 +14,12 @@ groups:
         annotations:
           summary: "The MetaStore contradicts the backup ({{ $labels.kind }})."
           action: Do not write to this cluster, and do not recreate any log. Run `vlog-dr assess`.
+      - alert: VlogDrClusterReplaced
+        expr: vlog_dr_alarms{kind="replaced"} > 0
+        labels: { severity: page }
+        annotations:
+          summary: A standby was promoted in place of this follower's cluster.
+          action: Stop the old Restate nodes and this follower.
       - alert: VlogDrNotBackedUp
         expr: vlog_dr_behind_seconds > 300
         labels: { severity: page }

@@ -26,7 +26,7 @@ const LAST_CHANCE_MS = 5_000;
  */
 export async function openWebhook(
   app: Cli & Files & Clusters & Endpoints,
-  options: Options<'assess' | 'backup'>,
+  options: Options<'assess' | 'backup' | 'standby follow'>,
   warn: (text: string) => void = app.reporter.warn,
 ): Promise<(alarm: AlarmMessage) => void> {
   const file = options.text('webhookFile');

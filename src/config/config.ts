@@ -100,6 +100,8 @@ export interface RestateConfig extends CommonConfig {
   readonly processControl: ProcessControl;
   /** The location of the engine's own partition snapshots. */
   readonly partitionSnapshots?: RepositoryConfig;
+  /** The configuration file of this cluster's standby. */
+  readonly standby?: string;
   readonly timeouts: { readonly requestMs: number };
   readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string };
 }

@@ -325,7 +325,7 @@ export function normalizeRestate(
       // `dataDir` is resolved locally only if the nodes run on this machine.
       ...pathsIn(node, localRunDir === undefined ? ['configFile'] : ['configFile', 'dataDir'], file),
     })),
-    ...pathsIn(input, ['localRunDir'], file),
+    ...pathsIn(input, ['localRunDir', 'standby'], file),
     ...resolveRepository(input.repository, overrides.repository, context),
     ...(partitionSnapshots && { partitionSnapshots }),
     timeouts: {

@@ -2,7 +2,13 @@ import type { Consent } from './reconstruct/consent.ts';
 
 /** The risks that an operator accepts, each with a flag of the same name. `--yes` accepts none of them. */
 
-const WHOLE = ['old-metastore-destroyed', 'repository-destroyed', 'destroyed', 'metastore-down'] as const;
+const WHOLE = [
+  'old-metastore-destroyed',
+  'repository-destroyed',
+  'destroyed',
+  'metastore-down',
+  'production-fenced',
+] as const;
 /** These flags name the log, node or cluster that the consent is for. */
 const NAMING = [
   'accept-loss',

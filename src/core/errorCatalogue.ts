@@ -52,6 +52,11 @@ export const ERROR_CATALOGUE = {
     exit: EXIT.refused,
     hint: 'Remove the cause named above, and plan again.',
   },
+  E_STANDBY: {
+    title: 'The nodes are not a usable standby',
+    exit: EXIT.refused,
+    hint: 'Run `vlog-dr standby status` with the configuration of the standby.',
+  },
   E_WRONG_CLUSTER: {
     title: 'The server or data belongs to another cluster',
     exit: EXIT.refused,

@@ -117,6 +117,7 @@ export const CONSENT_FLAGS = [
   'destroyed',
   'metastore-down',
   'set-aside',
+  'production-fenced',
 ] as const satisfies readonly Risk['kind'][];
 
 const runStepSchema = z.strictObject({

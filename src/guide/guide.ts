@@ -1,6 +1,7 @@
 import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
 import type { AnyConfig } from '../config/config.ts';
+import { nextCommand } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
 import { groupByCause } from '../core/findings/causes.ts';
@@ -15,6 +16,7 @@ import type { Playbook } from './format.ts';
 import { loadPlaybooks } from './library.ts';
 import type { Guidance } from './results.ts';
 import { runCommand } from './session.ts';
+import { findStandbyConfig } from './standby.ts';
 import { continuePlaybook, startPlaybook } from './start.ts';
 import { summarize } from './summary.ts';
 import { paragraph, playbookText } from './text.ts';
@@ -39,8 +41,10 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   const inService = assessment.logServers.filter(({ state }) => state !== 'retired');
   const answering = inService.filter(({ state }) => state !== 'unreachable');
   stage.done(`${answering.length} of ${inService.length} servers answer`);
-  const guidance = await guidanceFor(guide, assessment);
   const config = await app.anyConfig();
+  const standby = await findStandbyConfig(app, config, assessment);
+  if (standby !== undefined) return await offerPromotion(guide, assessment, standby);
+  const guidance = await guidanceFor(guide, assessment);
   if (!app.prompter.interactive || app.flags.json) {
     app.out.result(guidance, () => guidanceText(guidance, config));
     return chooseExit(assessment);
@@ -60,6 +64,19 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   app.out.result({ proposals, next }, () => noPlaybook(next));
   return chooseExit(assessment);
 };
+
+/** A promotion is faster than any restore. It runs with the standby's configuration, so it is not an ordinary proposal. */
+async function offerPromotion(guide: Guide, assessment: Assessment, file: string): Promise<ExitCode> {
+  const next = nextCommand('playbook run', 'restate-failover', '--config', file);
+  const usual = await guidanceFor(guide, assessment);
+  const situation = {
+    ...usual.situation,
+    works: 'Its warm standby answers, and can be promoted in its place.',
+  };
+  const guidance = { ...usual, situation, next };
+  guide.app.out.result(guidance, () => situationText(guidance).trim(), next);
+  return chooseExit(assessment);
+}
 
 /** An unfinished run is offered first, unless something worse has happened since. */
 function isNext(

@@ -147,6 +147,21 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   PARTITION_SNAPSHOTS_UNCHECKED: ['The partition snapshots could not be examined.'],
   LOG_NOT_EXAMINED: ['A log uses a kind of loglet that cannot be examined.'],
   ADDRESS_OUTDATED: ['The configuration lists an address that is no longer used by any node.'],
+  CLUSTER_REPLACED: [
+    'A standby was promoted in place of this cluster.',
+    'Do not recover the old nodes, and keep them stopped.',
+  ],
+  PROMOTION_UNFINISHED: [
+    'The promotion of this standby has not finished.',
+    'Do not restart the old cluster.',
+  ],
+  PRODUCTION_SILENT: [
+    'The standby receives nothing from production.',
+    'Do not promote it while production serves clients.',
+  ],
+  STANDBY_OUTDATED: ['The standby can no longer follow production, and must be seeded again.'],
+  STANDBY_DEGRADED: ['The standby is behind, or some of its nodes do not work.'],
+  STANDBY: ['These nodes are a standby.'],
   SERVICES_NONE: ['No service is registered.'],
   SNAPSHOT_REPOSITORY_NONE: ['The partitions have no snapshot repository.'],
 };

@@ -40,6 +40,8 @@ import { listActions, type StepLister } from './steps.ts';
 /** The part of the application that planning and applying need. */
 export interface PlanApp extends Cli, Files, Clusters, Stores, Pick<Servers, 'openThrowAwayRestate'> {
   runs(config: AnyConfig): RunStore;
+  /** Connects to the Restate cluster that this file describes, regardless of the command line. */
+  connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
 }
 
 /** The dependencies of an apply. `into` and `extra` are the ones that the plan was made with. */
@@ -59,7 +61,7 @@ export interface Applying<P extends Plan> extends Pick<PlanDeps, 'cluster' | 'jo
 }
 
 /** The dependencies of an apply to a Restate cluster. */
-interface RestatePlanDeps extends RestateContext, Pick<Servers, 'openThrowAwayRestate'> {
+interface RestatePlanDeps extends RestateContext, Pick<PlanApp, 'openThrowAwayRestate' | 'connectRestateTo'> {
   readonly connection: RestateConnection;
   readonly evidence: EvidenceOptions;
   readonly journal: Journal;
@@ -283,6 +285,7 @@ async function openDeps<P extends Plan>(
           keep: app.registerKeep(connection.config),
           deps: restateDeps(connection),
           clock: connection.clock,
+          connectRestateTo: app.connectRestateTo,
           openThrowAwayRestate: app.openThrowAwayRestate,
           registerStoreAdmin: () => app.openRegisterStoreAdmin(connection.config),
         }

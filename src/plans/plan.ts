@@ -89,6 +89,7 @@ const RESTATE_KINDS = [
   'restore-state',
   'restate-repair',
   'empty-nodes',
+  'promote-standby',
 ] as const;
 
 export type RestateKind = (typeof RESTATE_KINDS)[number];

@@ -102,7 +102,10 @@ export function titleOf(plan: DecidedPlan, what: string): string {
 }
 
 /** The end of a plan's text: why it cannot be applied as it is, and what will be done. */
-export function endingText(plan: DecidedPlan, { hasUnresolved = false } = {}): string[] {
+export function endingText(
+  plan: DecidedPlan,
+  { hasUnresolved = false, remedy = 'Bring back the servers listed above' } = {},
+): string[] {
   const missing = consentFlags(missingFlags(plan));
   const isRefused = plan.decision === 'refuse' && missing.length > 0;
   const idle = hasUnresolved ? 'This command cannot resolve the problems above.' : 'No action is needed.';
@@ -111,7 +114,7 @@ export function endingText(plan: DecidedPlan, { hasUnresolved = false } = {}): s
     missing.length > 0 && `Requires: ${missing.join(' ')}`,
     ...actionsText(plan),
     ...(plan.decision === 'nothing to do' ? ['', idle] : []),
-    ...(isRefused ? ['', 'Bring back the servers listed above, or accept the risk.'] : []),
+    ...(isRefused ? ['', `${remedy}, or accept the risk.`] : []),
   );
 }
 

@@ -1,6 +1,6 @@
 import type { CommandTable, Endpoints, Servers } from '../cli/app.ts';
 import type { AnyConfig } from '../config/config.ts';
-import type { Connection, RestateConnection } from '../engines/connection.ts';
+import type { Connection } from '../engines/connection.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 
@@ -10,7 +10,6 @@ export interface App extends PlanApp, Endpoints, Servers {
   readonly commandTable: CommandTable<App>;
   /** Like `connect`, but uses this file regardless of the command line. For clusters that vlog-dr created itself. */
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
-  connectRestateTo(configFile: string, request?: { readonly create: boolean }): Promise<RestateConnection>;
   /**
    * The store of playbook runs. It is separate from the store of command runs, because a playbook holds that store's
    * lock while it applies a plan.

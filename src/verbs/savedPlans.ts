@@ -24,6 +24,7 @@ import { restoreRegistersPlanSchema } from './restore/restate/volumes/plan.ts';
 import { retirePlanSchema } from './retire/plan.ts';
 import { sealPlanSchema } from './seal/native/plan.ts';
 import { endLogPlanSchema } from './seal/restate/plan.ts';
+import { promotePlanSchema } from './standby/schema.ts';
 
 const severalLogsPlanSchema = z.strictObject({
   ...severalLogsShape,
@@ -54,6 +55,7 @@ const anyPlanSchema = z.discriminatedUnion('kind', [
   restoreStatePlanSchema,
   restateRepairPlanSchema,
   emptyNodesPlanSchema,
+  promotePlanSchema,
 ]);
 
 type Kinds = {
@@ -88,6 +90,7 @@ const KINDS: Kinds = {
   dismiss: async () => (await import('./log/dismissal.ts')).dismissKind,
   repair: async () => (await import('./repair/native/apply.ts')).repairKind,
   'restate-repair': async () => (await import('./repair/restate/apply.ts')).restateRepairKind,
+  'promote-standby': async () => (await import('./standby/apply.ts')).promoteKind,
   'empty-nodes': async () => (await import('./empty-nodes/apply.ts')).emptyNodesKind,
 };
 

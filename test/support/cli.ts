@@ -107,7 +107,7 @@ export async function ownTmpdir(): Promise<string> {
 export class CliSandbox {
   readonly dir: string;
 
-  private constructor(dir: string) {
+  constructor(dir: string) {
     this.dir = dir;
   }
 

@@ -11,6 +11,16 @@ config: ""
 # More flags of `vlog-dr backup --follow`, such as ["--restore-points=15m"].
 extraArgs: []
 
+standby:
+  # Runs `vlog-dr standby follow` instead of the backup. `config` is then the standby's. Turn it off after a promotion.
+  enabled: false
+  # How often to take snapshots and trim the standby's logs.
+  trimEvery: 1h
+  # These replace `resources`, because records wait in memory while there is no proven cut.
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+    limits: { memory: 2Gi }
+
 testRestore:
   # How often the follower restores the newest backup inside its pod, such as 1d. Empty: never.
   interval: ""

@@ -144,6 +144,11 @@ export const restateConfigSchema = z.strictObject({
     .pick({ url: true, endpoint: true, region: true, pathStyle: true, credentials: true })
     .exactOptional()
     .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
+  standby: path
+    .exactOptional()
+    .describe(
+      'The configuration file of a warm standby, which `guide` offers to promote if this cluster is lost.',
+    ),
   timeouts: timeoutsSchema.pick({ requestMs: true }).exactOptional().describe('Timeouts in milliseconds.'),
   stateDir: path.exactOptional().describe(STATE_DIR),
   caFile: path.exactOptional().describe('The CA certificates with which to verify nodes that use TLS.'),

@@ -59,6 +59,9 @@ interface Explanation {
 const CODES = {
   // Listed before all findings about missing parts of its logs, because finishing the restore supplies those parts.
   RESTORE_UNFINISHED: { severity: 'critical' },
+  CLUSTER_REPLACED: { severity: 'critical' },
+  PROMOTION_UNFINISHED: { severity: 'critical' },
+  PRODUCTION_SILENT: { severity: 'critical' },
   METASTORE_SPLIT: { severity: 'critical', next: nextCommand('force-new-cluster') },
   ENSEMBLE_SPLIT: { severity: 'critical' },
   CLUSTER_LOST: { severity: 'critical', playbook: 'all-disks-lost', next: nextCommand('restore-point list') },
@@ -336,6 +339,9 @@ const CODES = {
       `The backups of ${logs} are older than the chains. A recovery from backups alone would miss the later changes.`,
   },
   SERVICES_MISSING: { severity: 'warning' },
+  STANDBY_OUTDATED: { severity: 'warning' },
+  STANDBY_DEGRADED: { severity: 'warning' },
+  STANDBY: { severity: 'info' },
   SERVICES_NONE: { severity: 'info' },
   SNAPSHOT_REPOSITORY_NONE: { severity: 'info' },
   PARTITION_SNAPSHOTS_UNCHECKED: { severity: 'info' },

@@ -35,6 +35,7 @@ export interface Served {
 /** Describes which positions can be read and written now, and by which clients. An assessment starts with this text. */
 export function describeService({ cluster, verdict, logs, findings }: Served): string {
   if (verdict === 'unreachable') return 'No server and no MetaStore is reachable.';
+  if (findings.some(({ code }) => code === 'STANDBY')) return 'This is a warm standby.';
   if (logs.length === 0)
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'

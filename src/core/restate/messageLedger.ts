@@ -10,6 +10,16 @@ export interface LogFloor {
   readonly logId: number;
   readonly settled: bigint;
   readonly end: bigint;
+  /** Present if the floor is a proven cut. The ledger then needs no record before it. */
+  readonly outbox?: OutboxAtCut;
+}
+
+/** The messages of one partition, according to the records before a proven cut. -1 stands for no message. */
+export interface OutboxAtCut {
+  readonly enqueued: number;
+  /** The messages up to this number have been received, and so have those in `alsoReceived`. */
+  readonly received: number;
+  readonly alsoReceived: readonly number[];
 }
 
 /** The state of one partition's outbox, according to the records. */
@@ -162,6 +172,39 @@ export class MessageLedger {
     return { ends, ...(leftOutFrom < Infinity && { leftOutFrom }) };
   }
 
+  /** Summarizes the records before a proven cut, so that another ledger can continue from there. */
+  summarize(logId: number, ends: ReadonlyMap<number, bigint>): OutboxAtCut {
+    const outbox = this.#outboxes.get(logId);
+    if (outbox === undefined) throw new RangeError(`the ledger has no log ${logId}`);
+    const end = Number(ends.get(logId));
+    const received = Math.max(outbox.receivedAtFloor, outbox.dropped.findLastBefore(end)?.number ?? -1);
+    const numbers = new Set(outbox.floor.outbox?.alsoReceived.filter((number) => number > received));
+    for (const [receiver, inbox] of outbox.received) {
+      const findAbove = (lowest: number) => inbox.findFirst(({ number }) => number > lowest);
+      for (
+        let one = findAbove(received);
+        one && one.lsn < Number(ends.get(receiver));
+        one = findAbove(one.number)
+      )
+        numbers.add(one.number);
+    }
+    return { enqueued: highestEnqueued(outbox, end), received, alsoReceived: [...numbers] };
+  }
+
+  /**
+   * States that the ledger has been fed every log up to this time. If a partition sent nothing for a long time before
+   * the floors, no record shows where its numbers continue, and rule 2 could never hold again. A message is received
+   * before its sender drops it, so the lower numbers that the ledger has not seen by then are older than the floors.
+   */
+  assumeCompleteUntil(time: number): void {
+    for (const outbox of this.#outboxes.values()) {
+      const first = outbox.dropped.findFirst(() => true);
+      if (outbox.receivedAtFloor >= 0 || first === undefined || first.createdAt > time) continue;
+      const seen = [...outbox.received.values()].map(({ lowest }) => lowest);
+      outbox.receivedAtFloor = Math.min(first.number + 1, ...seen) - 1;
+    }
+  }
+
   /**
    * Counts the sequence numbers that other partitions have received from this one, and that its own log does not show
    * as used. If the cut is inconsistent, the partition would use them again, and its new messages would be ignored.
@@ -181,14 +224,16 @@ export class MessageLedger {
 }
 
 function createOutbox(floor: LogFloor): Outbox {
+  const receivedNumbers = new NumberSet();
+  for (const number of floor.outbox?.alsoReceived ?? []) receivedNumbers.add(number);
   return {
     floor,
-    enqueuedAtFloor: -1,
-    receivedAtFloor: -1,
+    enqueuedAtFloor: floor.outbox?.enqueued ?? -1,
+    receivedAtFloor: floor.outbox?.received ?? -1,
     enqueued: new Mentions(),
     dropped: new Mentions(),
     received: new Map(),
-    receivedNumbers: new NumberSet(),
+    receivedNumbers,
     held: 0,
     heldFrom: 0,
   };

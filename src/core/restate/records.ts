@@ -37,6 +37,8 @@ export interface RecordContent {
   readonly register?: { readonly key: string; readonly value: RegisterValue };
   /** From here on, the invocation can continue only on this deployment. */
   readonly pin?: { readonly invocation: string; readonly deployment: string };
+  /** The record submits the first of its invocations. */
+  readonly isCall?: true;
   /** The id of an invocation whose handler has ended. */
   readonly ended?: string;
   /** The invocation that the record starts or advances comes first, then the others that it mentions. */

@@ -64,18 +64,18 @@ const OF_LOG: readonly OfLog[] = [
 /** Everything that can be scraped. Pure. */
 export function listMetrics(status: FollowStatus, now: number): Metric[] {
   return listOf(
-    one(
+    gauge(
       'backed_up',
       'Whether everything is known to be backed up. The heartbeat is sent only while this is 1.',
       Number(status.isBackedUp),
     ),
-    one(
+    gauge(
       'metastore_health',
       '2: ok, 1: degraded, 0: lost or unreachable.',
       { ok: 2, degraded: 1, lost: 0 }[status.metaStore ?? 'lost'],
     ),
     status.metaStoreRoom !== undefined &&
-      one(
+      gauge(
         'metastore_has_room',
         'Space for registers. 1: enough, 0.5: nearly full, 0: full.',
         { enough: 1, little: 0.5, none: 0 }[status.metaStoreRoom],
@@ -111,15 +111,19 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
 function listCheckMetrics(status: NonNullable<FollowStatus['checks']>, now: number): Metric[] {
   const { checkedAt, checks, everyMs, readSince = checkedAt, problems, problemsTotal } = status;
   return [
-    one('verify_age_seconds', 'Time since the objects were last checked to exist.', seconds(now - checkedAt)),
+    gauge(
+      'verify_age_seconds',
+      'Time since the objects were last checked to exist.',
+      seconds(now - checkedAt),
+    ),
     counter('verify_checks_total', 'Completed checks of the repository.', checks),
-    one('verify_interval_seconds', 'The current pause between two checks.', seconds(everyMs)),
-    one(
+    gauge('verify_interval_seconds', 'The current pause between two checks.', seconds(everyMs)),
+    gauge(
       'verify_read_age_seconds',
       'The longest time for which an object has not been read.',
       seconds(now - readSince),
     ),
-    one('unusable_objects', 'Objects of the backups that are missing or damaged.', problems),
+    gauge('unusable_objects', 'Objects of the backups that are missing or damaged.', problems),
     counter(
       'lost_objects_total',
       'Objects found missing or damaged, even if they were replaced.',
@@ -131,15 +135,15 @@ function listCheckMetrics(status: NonNullable<FollowStatus['checks']>, now: numb
 function listTestMetrics(status: NonNullable<FollowStatus['testRestore']>, now: number): Metric[] {
   const { everyMs, since, last } = status;
   return listOf(
-    one('test_restore_interval_seconds', 'The value of --test-restore.', seconds(everyMs)),
-    one(
+    gauge('test_restore_interval_seconds', 'The value of --test-restore.', seconds(everyMs)),
+    gauge(
       'test_restore_age_seconds',
       'Time since the last test restore began, or since the follower started if there has been none.',
       seconds(now - since),
     ),
-    last !== undefined && one('test_restore_ok', 'Whether the last test restore passed.', Number(last.ok)),
+    last !== undefined && gauge('test_restore_ok', 'Whether the last test restore passed.', Number(last.ok)),
     last !== undefined &&
-      one('test_restore_duration_seconds', 'Duration of the last test restore.', last.durationMs / 1000),
+      gauge('test_restore_duration_seconds', 'Duration of the last test restore.', last.durationMs / 1000),
   );
 }
 
@@ -147,8 +151,8 @@ function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, ownTim
   const { history, completeUntil, records, storedBytes, gaps, failures, baseAt, skewMs } = status;
   const now = ownTime - skewMs;
   return listOf(
-    one('clock_skew_seconds', "How far this machine's clock is ahead of the nodes' clocks.", skewMs / 1000),
-    one(
+    gauge('clock_skew_seconds', "How far this machine's clock is ahead of the nodes' clocks.", skewMs / 1000),
+    gauge(
       'archive_lag_seconds',
       'Time since the record archive was last complete. It stays below 6 while the logs are idle.',
       Math.max(0, now - completeUntil) / 1000,
@@ -162,8 +166,9 @@ function listArchiveMetrics(status: NonNullable<FollowStatus['records']>, ownTim
     counter('archive_bytes_total', 'Compressed bytes of those records.', storedBytes),
     counter('archive_failures_total', 'Attempts to archive records that failed.', failures),
     history !== undefined &&
-      one('archive_history', 'Number of the history that is being archived.', history.number),
-    baseAt !== undefined && one('archive_base_age_seconds', 'Age of the newest base.', seconds(now - baseAt)),
+      gauge('archive_history', 'Number of the history that is being archived.', history.number),
+    baseAt !== undefined &&
+      gauge('archive_base_age_seconds', 'Age of the newest base.', seconds(now - baseAt)),
   );
 }
 
@@ -177,12 +182,12 @@ function ofRegisters(name: string, registers: RegistersStatus | undefined): Metr
   return total === undefined ? [] : [{ labels: {}, value: total }];
 }
 
-function one(name: string, help: string, value: number): Metric {
+export function gauge(name: string, help: string, value: number): Metric {
   return { name: `vlog_dr_${name}`, help, type: 'gauge', samples: [{ labels: {}, value }] };
 }
 
-function counter(name: string, help: string, value: number): Metric {
-  return { ...one(name, help, value), type: 'counter' };
+export function counter(name: string, help: string, value: number): Metric {
+  return { ...gauge(name, help, value), type: 'counter' };
 }
 
 function seconds(ms: number): number {

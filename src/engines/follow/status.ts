@@ -95,6 +95,8 @@ export const ALARM_KINDS = [
   'testRestoreFailing',
   /** The Object Lock of an object that the newest backup needs cannot be extended. */
   'lockFailing',
+  /** Restate: a standby was promoted in place of this cluster, so the follower has stopped writing. */
+  'replaced',
 ] as const;
 export type AlarmKind = (typeof ALARM_KINDS)[number];
 

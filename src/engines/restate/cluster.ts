@@ -207,6 +207,12 @@ export interface RestateCluster {
    */
   snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void>;
 
+  /**
+   * Like `snapshotPartition`, for the replica on one node, which need not be the leader. Returns the last LSN that the
+   * snapshot is known to cover.
+   */
+  snapshotReplica(address: string, partitionId: number): Promise<bigint>;
+
   /** Provisions a cluster without partitions through the waiting node at `address`. Does nothing if it is provisioned. */
   provision(address: string, replication: Replication): Promise<void>;
 

@@ -296,7 +296,11 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async rereadEpochs(): Promise<void> {
-    await this.#control('SyncEpochMetadata', {}, false, this.#requestTimeoutMs);
+    const call = { method: `${CONTROL}/SyncEpochMetadata`, request: {}, timeoutMs: this.#requestTimeoutMs };
+    // Only the leading controller accepts the call, and the others do not forward it.
+    await Promise.any(this.#addresses().map((address) => this.#client.ask(address, call))).catch(
+      ({ errors }: AggregateError) => Promise.reject(errors[0]),
+    );
   }
 
   async flushPartitions(address: string): Promise<void> {
@@ -319,6 +323,10 @@ export class GrpcRestateCluster implements RestateCluster {
       ...(minLsn !== undefined && { min_target_lsn: minLsn.toString() }),
     };
     await this.#control('CreatePartitionSnapshot', request, true, FLUSH_TIMEOUT_MS);
+  }
+
+  snapshotReplica(address: string, partitionId: number): Promise<bigint> {
+    return this.records.createSnapshot(address, partitionId, FLUSH_TIMEOUT_MS);
   }
 
   provision(...[address, replication]: Parameters<RestateCluster['provision']>): Promise<void> {

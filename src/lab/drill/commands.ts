@@ -13,7 +13,7 @@ import { fenced, list, playbookSections, report } from '../../guide/report.ts';
 import { createNewFile, orDiskError } from '../../system/files.ts';
 import type { App } from '../../verbs/app.ts';
 import { etcdProgram } from '../sandbox/etcd.ts';
-import { openSandbox } from '../sandbox/layout.ts';
+import { openSandbox, paths } from '../sandbox/layout.ts';
 import { stopSandbox } from '../sandbox/verbs.ts';
 import { setNative } from './native.ts';
 import { play, type Story } from './play.ts';
@@ -241,8 +241,10 @@ function nothingYet(
 }
 
 async function stopEverything(app: App, dir: string, keep: boolean): Promise<void> {
-  const sandbox = await openSandbox(dir).catch(() => undefined);
-  if (sandbox !== undefined) await stopSandbox(sandbox, { clock: app.clock, deleteData: !keep });
+  for (const site of [paths.standby(dir), dir]) {
+    const sandbox = await openSandbox(site).catch(() => undefined);
+    if (sandbox !== undefined) await stopSandbox(sandbox, { clock: app.clock, deleteData: !keep });
+  }
   if (keep) return;
   await rm(dir, { recursive: true, force: true });
   await rm(`${dir}.repository`, { recursive: true, force: true });

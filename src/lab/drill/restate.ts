@@ -190,9 +190,10 @@ async function startRestate(
   const sandbox = await openSandbox(request.dir);
   const access = restateSandbox(sandbox, app.clock);
   const { cluster } = await app.connectRestateTo(paths.config(request.dir));
-  const bank = new Bank({ state: () => sandbox.state, clock: app.clock, signal: app.signal });
+  let serving = sandbox;
+  const bank = new Bank({ state: () => serving.state, clock: app.clock, signal: app.signal });
   app.defer(() => bank.close());
-  return {
+  const scene: RestateScene = {
     ...stage,
     cluster,
     bank,
@@ -206,7 +207,13 @@ async function startRestate(
       return lost;
     },
     volumes: openVolumes(sandbox, app.clock),
+    moveTo: async (dir) => {
+      serving = await openSandbox(dir);
+      const moved = await app.connectRestateTo(paths.config(dir));
+      Object.assign(scene, { cluster: moved.cluster, request: { ...request, dir } });
+    },
   };
+  return scene;
 }
 
 /** How long to wait for acknowledgements from a cluster that is supposed to be healthy. */

@@ -24,6 +24,8 @@ export function findAllowance(
     until,
   }: { partitions: number; checkpoints: readonly Checkpoint[]; until: number },
 ): Allowance {
+  const loss = applied.find((plan) => plan.kind === 'promote-standby')?.loss;
+  if (loss !== undefined) return { restorePoint: { at: loss.at, newestAt: loss.newestAt, until } };
   const point =
     applied.find((plan) => plan.kind === 'restore-cluster') ??
     applied.find((plan) => plan.kind === 'restore-registers')?.point;

@@ -106,6 +106,8 @@ export interface RestateScene extends DrillStage {
   /** Empties the metadata store, except for its first `keep` members. Returns the members whose data was deleted. */
   loseMetadata(options: { readonly stayDown: boolean; readonly keep: number }): Promise<readonly string[]>;
   readonly volumes: Volumes;
+  /** Points the clients, the operator, `cluster` and `request.dir` at another sandbox. */
+  moveTo(dir: string): Promise<void>;
 }
 
 export interface RestateScenario extends ScenarioOn<RestateScene> {

@@ -3,6 +3,7 @@ import { ignoreDrError } from '../../core/errors.ts';
 import { etcdProgram } from '../sandbox/etcd.ts';
 import { type AnyScenario, isRestate } from './scenario.ts';
 import { restateBadRelease } from './scenarios/badRelease.ts';
+import { restateFailover } from './scenarios/failover.ts';
 import {
   lostCluster,
   lostMajority,
@@ -47,6 +48,7 @@ export const SCENARIOS: readonly AnyScenario[] = [
   ...[restateSilentLogServers, restateLostLogServers, restateStuckLog, restateLostCluster],
   restatePointInTime,
   restateBadRelease,
+  restateFailover,
   restateWorstDay,
 ];
 

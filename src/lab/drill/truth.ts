@@ -44,6 +44,7 @@ export function toVerdict(plan: AnyPlan): Verdict {
     case 'restate-repair':
     case 'restore-state':
     case 'restore-point':
+    case 'promote-standby':
       return 'proven';
     default:
       return assertNever(plan);
@@ -77,6 +78,7 @@ export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
     case 'restore-registers':
     case 'restore-cluster':
     case 'restore-point':
+    case 'promote-standby':
       return plan.logs.filter((log) => log.logId === logId).map(({ end }) => ({ from: end }));
     case 'end-log':
     case 'reconfigure':

@@ -36,6 +36,8 @@ export const paths = {
   metaStoreCopy: (dir: string) => join(dir, 'metastore-copy'),
   /** The configuration of the second control plane, which uses the copy of the MetaStore. */
   otherConfig: (dir: string) => join(dir, 'other.yaml'),
+  /** The sandbox of a drill's standby. */
+  standby: (dir: string) => join(dir, 'standby'),
   processes: (dir: string) => join(dir, 'run'),
   process: (dir: string, id: string) => join(dir, 'run', `${id}.json`),
   output: (dir: string, id: string) => join(dir, 'output', `${id}.txt`),

@@ -7,6 +7,8 @@ import type { AssessedServer, Assessment } from './result.ts';
 
 /** Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup. */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
+  // A standby has no leaders and no backups of its own.
+  if (assessment.findings.some(({ code }) => code === 'STANDBY')) return ['', ...serversText(assessment)];
   return [
     '',
     ...metaStoreText(assessment),

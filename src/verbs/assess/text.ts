@@ -108,6 +108,8 @@ function logsSummary({ logs }: Assessment): string[] {
 export function nextAfterAssess(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
   if (verdict === 'ok') return 'nothing to do.';
+  if (findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
+    return 'use the configuration of the promoted cluster.';
   if (verdict === 'unreachable')
     return `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.${ifAllIsLost(assessment)}`;
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))

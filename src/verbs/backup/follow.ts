@@ -23,6 +23,7 @@ import { BackupsWithConfig } from '../../engines/restate/backup/savedConfig.ts';
 import { BaseKeeper, Pruner } from '../../engines/restate/follow/baseKeeper.ts';
 import { DataFollower } from '../../engines/restate/follow/dataFollower.ts';
 import { RecordFollower } from '../../engines/restate/follow/recordFollower.ts';
+import { runUntilReplaced } from '../../engines/restate/follow/replacement.ts';
 import { RestateInspector } from '../../engines/restate/follow/restateInspector.ts';
 import { SetFollower } from '../../engines/restate/follow/setFollower.ts';
 import { openPoints, ownClusterKey } from '../../engines/restorePoints.ts';
@@ -67,12 +68,17 @@ export async function follow(
   const metrics = await serveMetrics(app, options, () => ({ ...follower.status(), ...checks.status() }));
   const { problems, ...guarantees } = begun.guarantees;
   emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
-  await Promise.all([
-    follower.run(app.signal, heartbeat(app, options.text('heartbeatUrl'), follower)),
-    keeper?.run(app.signal),
-    checks.run(app.signal),
-    followLocks(connection, { clock: app.clock, alarms: follower.alarms }, app.signal),
-  ]);
+  const { alarms } = follower;
+  const runTasks = (signal: AbortSignal) =>
+    Promise.all([
+      follower.run(signal, heartbeat(app, options.text('heartbeatUrl'), follower)),
+      keeper?.run(signal),
+      checks.run(signal),
+      followLocks(connection, { clock: app.clock, alarms }, signal),
+    ]);
+  if (connection.engine === 'restate')
+    await runUntilReplaced({ ...connection, alarms }, app.signal, runTasks);
+  else await runTasks(app.signal);
   return lastWord(follower, emit);
 }
 

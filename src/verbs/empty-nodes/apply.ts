@@ -97,7 +97,7 @@ function emptyNodesText(plan: EmptyNodesPlan): string {
   const { nodes, dataUntil, problems, decision } = plan;
   const missing = missingFlags(plan);
   return listOf(
-    titleOf(plan, 'empty the nodes for a restore'),
+    titleOf(plan, `empty the nodes for a ${plan.isForStandby ? 'standby' : 'restore'}`),
     dataUntil !== undefined && `The repository has the data of this cluster up to ${momentText(dataUntil)}.`,
     ...nodes.map((node) => describeNode(plan, node)),
     ...problems.map((problem) => `ATTENTION: ${problem}`),
@@ -134,7 +134,7 @@ export const emptyNodesKind: PlanKind<EmptyNodesPlan> = {
         !plan.startsNodes &&
           'The nodes are stopped. Give them an empty metadata store and `auto-provision = false`, and start them.',
       ).join('\n'),
-      next: RESTORE,
+      next: plan.isForStandby ? nextCommand('standby follow') : RESTORE,
       exit: plan.startsNodes ? EXIT.done : EXIT.attention,
     };
   },

@@ -1,11 +1,14 @@
-import { refusal } from '../../core/errors.ts';
+import { ignorePortError, refusal } from '../../core/errors.ts';
 import type { StoreKind } from '../../core/restate/evidence.ts';
 import type { Remains } from '../../core/restate/remains.ts';
+import { hasReached } from '../../core/restate/standby.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/backup/backedUp.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
 import { detectStoreKind, type RestateDeps } from '../../engines/restate/observe/observe.ts';
 import { observeRemains } from '../../engines/restate/observe/remains.ts';
+import { readState } from '../../engines/restate/standby/state.ts';
+import { readPromotion } from '../../repository/restate/bases/promotions.ts';
 
 export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
   readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;
@@ -15,6 +18,9 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly baseDirs: ReadonlyMap<string, string>;
   /** Whether a running node reports `auto-provision = true`. */
   readonly provisionsItself: boolean;
+  /** Whether a standby was promoted in place of the configured cluster. */
+  readonly isReplaced?: boolean;
+  readonly isStandby?: boolean;
 }
 
 export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingState> {
@@ -31,7 +37,11 @@ export async function observeForEmptying(deps: RestateDeps): Promise<EmptyingSta
     const { baseDir } = settings.find(({ nodeId }) => nodeId === identAt(observed, address)?.node?.id) ?? {};
     return baseDir?.startsWith('/') ? [[address, baseDir] as const] : [];
   });
+  const promotion = deps.backups && (await readPromotion(deps.backups.repository, backedUp.fingerprint));
+  const standby = await ignorePortError(() => readState(deps.cluster));
   return {
+    isReplaced: promotion !== undefined,
+    isStandby: standby !== undefined && !hasReached(standby, 'final'),
     baseDirs: new Map(baseDirs),
     backedUp,
     remains,

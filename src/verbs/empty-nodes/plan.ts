@@ -31,6 +31,8 @@ export const emptyNodesPlanSchema = z.strictObject({
   nodes: z.array(nodeSchema),
   /** False if the metadata is in etcd or an object store, which the operator must empty before the nodes start. */
   startsNodes: z.boolean(),
+  /** Present if the nodes are a standby, or were replaced by one. They are then seeded instead of restored. */
+  isForStandby: z.literal(true).exactOptional(),
 });
 export type EmptyNodesPlan = Frozen<z.infer<typeof emptyNodesPlanSchema>>;
 
@@ -58,6 +60,7 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
     ...omitUndefined({ dataUntil: backedUp.dataUntil }),
     nodes,
     startsNodes: state.storeKind === 'builtin',
+    ...((state.isReplaced || state.isStandby) && { isForStandby: true }),
     needs,
     given,
     decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
@@ -71,14 +74,14 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
 
 function planNode(
   { name, address, other }: NodeContents,
-  { backedUp, baseDirs }: EmptyingState,
+  { backedUp, baseDirs, isStandby }: EmptyingState,
 ): PlannedNode {
   return {
     name,
     address,
     ...omitUndefined({ dataDir: baseDirs.get(address) }),
     fingerprint: String(other?.fingerprint ?? backedUp.fingerprint),
-    mayHoldOldRecords: other?.mayHaveOldRecords ?? true,
+    mayHoldOldRecords: !isStandby && (other?.mayHaveOldRecords ?? true),
     mayHoldNewWork: other?.mayHaveWork ?? false,
   };
 }
@@ -90,6 +93,7 @@ function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]):
     backedUp.dataUntil === undefined &&
       `The repository has no snapshots or records of cluster ${backedUp.fingerprint}, so there is nothing to restore onto empty nodes.`,
     own.length > 0 &&
+      !state.isReplaced &&
       judgeRemains(remains) === undefined &&
       `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. \`vlog-dr assess\` says how to recover with that data.`,
     ...occupied.map((node) => findNodeObstacle(state, node)),

@@ -1,6 +1,14 @@
 export { applyRestorePoint, planRestorePoint } from './native/point/apply.ts';
+export { takeSnapshots, updateConfiguration } from './restate/repository/apply.ts';
+export { assertCompatible } from './restate/repository/checks.ts';
 export { restoreReadingOnce } from './restate/repository/command.ts';
+export { assertOwnDestination } from './restate/repository/copy.ts';
+export { withDestination } from './restate/repository/destination.ts';
+export { findObstacles, listCandidates } from './restate/repository/plan.ts';
+export { backUp } from './restate/repository/record.ts';
 export { findClusterAt, findPoint, formatTime, verifyPointData } from './restate/repository/select.ts';
+export { describeServices } from './restate/repository/servicesText.ts';
+export { observeNodes } from './restate/repository/target.ts';
 export { findChanges } from './restate/state/changes.ts';
 export {
   type OpenMoment,

@@ -11,6 +11,15 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. Clients do not use the ensemble until its members have rejoined.',
   METASTORE_SPLIT:
     "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
+  CLUSTER_REPLACED:
+    'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
+  PROMOTION_UNFINISHED: 'The promotion of a standby has begun, and has not finished.',
+  PRODUCTION_SILENT:
+    "On a standby: production's archive has not grown for 15 seconds, or the repository cannot be read.",
+  STANDBY_OUTDATED: 'The archive no longer continues the records of the standby, which must be seeded again.',
+  STANDBY_DEGRADED:
+    'The standby is not seeded yet, is more than 30 seconds behind the archive, or lacks nodes or replicas.',
+  STANDBY: 'The nodes are a warm standby, so they have no leaders and no deployments.',
   CLUSTER_LOST:
     'The servers have lost the data of the cluster, and the repository knows of more than they hold.',
   ENTRIES_ONLY_IN_REPOSITORY:

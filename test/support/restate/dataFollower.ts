@@ -3,24 +3,22 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { FollowEvent } from '../../../src/engines/follow/status.ts';
 import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
+import type { StandbyEvent } from '../../../src/verbs/standby/schema.ts';
 import { eventually } from '../restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 
-type EventOf<Name> = Extract<FollowEvent, { event: Name }>;
+type Config = string | { readonly file: string; readonly env: NodeJS.ProcessEnv };
 
-/** `backup --follow --data` in a process of its own. Every event is checked against the published schema. */
-export class DataFollowerProcess {
-  readonly #events: FollowEvent[] = [];
+/** A follower in a process of its own. Every event is checked against the published schema. */
+class EventProcess<Event extends { event: string }> {
+  readonly #events: Event[] = [];
   readonly #child: ChildProcess;
   readonly #closed: Promise<unknown[]>;
 
-  constructor(
-    config: string | { readonly file: string; readonly env: NodeJS.ProcessEnv },
-    ...flags: string[]
-  ) {
+  constructor(schema: string, config: Config, command: readonly string[]) {
     const { file, env } = typeof config === 'string' ? { file: config, env: {} } : config;
-    const args = [BIN, 'backup', '--follow', '--data', '--json', '--config', file, ...flags];
+    const args = [BIN, ...command, '--json', '--config', file];
     const child = spawn(process.execPath, args, {
       env: { ...process.env, ...env },
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -28,16 +26,17 @@ export class DataFollowerProcess {
     this.#child = child;
     this.#closed = once(child, 'close');
     createInterface(child.stdout).on('line', (line) => {
-      this.#events.push(RESULT_SCHEMAS['backup-follow'].parse(JSON.parse(line)) as FollowEvent);
+      if ('error' in JSON.parse(line)) throw new Error(line);
+      this.#events.push(RESULT_SCHEMAS[schema].parse(JSON.parse(line)) as Event);
     });
   }
 
-  seen<Name extends FollowEvent['event']>(name: Name): EventOf<Name>[] {
-    return this.#events.filter((event): event is EventOf<Name> => event.event === name);
+  seen<Name extends Event['event']>(name: Name): Extract<Event, { event: Name }>[] {
+    return this.#events.filter((event): event is Extract<Event, { event: Name }> => event.event === name);
   }
 
   /** Waits until this many events of one kind have been printed, and returns the last of them. */
-  async until<Name extends FollowEvent['event']>(name: Name, count = 1): Promise<EventOf<Name>> {
+  async until<Name extends Event['event']>(name: Name, count = 1): Promise<Extract<Event, { event: Name }>> {
     await eventually(
       `${count} ${name} events`,
       () => this.#child.exitCode !== null || this.seen(name).length >= count,
@@ -57,5 +56,17 @@ export class DataFollowerProcess {
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<unknown> {
     this.#child.kill(signal);
     return (await this.#closed)[0];
+  }
+}
+
+export class DataFollowerProcess extends EventProcess<FollowEvent> {
+  constructor(config: Config, ...flags: string[]) {
+    super('backup-follow', config, ['backup', '--follow', '--data', ...flags]);
+  }
+}
+
+export class StandbyFollowerProcess extends EventProcess<StandbyEvent> {
+  constructor(config: Config, ...flags: string[]) {
+    super('standby-follow', config, ['standby', 'follow', '--metrics-port', '0', ...flags]);
   }
 }

@@ -97,6 +97,7 @@ export function standingCluster({
     registers: {
       description: { kind: 'restate', endpoints: [] },
       readAll,
+      get: async (key: string) => (await readAll()).get(key),
       proveWritable: async () => undefined,
       versions: async () => new Map([...(await readAll())].map(([key, { version }]) => [key, version])),
       health: async () => ({ health, members }),

@@ -1,5 +1,11 @@
 {{- $test := .Values.testRestore }}
 {{- $args := list "backup" "--follow" "--metrics-port=9464" "--metrics-host=0.0.0.0" "--json" }}
+{{- $resources := ternary .Values.resources $test.resources (empty $test.interval) }}
+{{- if (.Values.standby).enabled }}
+{{- if $test.interval }}{{ fail "testRestore does not apply to a standby" }}{{ end }}
+{{- $args = concat (list "standby" "follow" (printf "--trim-every=%v" .Values.standby.trimEvery)) (slice $args 2) }}
+{{- $resources = .Values.standby.resources }}
+{{- end }}
 {{- if $test.interval }}{{ $args = append $args (printf "--test-restore=%v" $test.interval) }}{{ end }}
 {{- if $test.check }}
 {{- if not $test.interval }}{{ fail "testRestore.check requires testRestore.interval" }}{{ end }}
@@ -77,7 +83,7 @@ spec:
           # There is no liveness probe, because the follower must keep running while the metadata store is down.
           readinessProbe:
             httpGet: { path: /health, port: metrics }
-          resources: {{ toJson (ternary .Values.resources $test.resources (empty $test.interval)) }}
+          resources: {{ toJson $resources }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

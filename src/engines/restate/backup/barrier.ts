@@ -131,7 +131,7 @@ function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
  * If the settings are withheld, another process is either still working or was killed. Waits for it, then releases
  * them.
  */
-async function releaseLeftBehind(deps: BarrierDeps): Promise<void> {
+export async function releaseLeftBehind(deps: Deps): Promise<void> {
   const { defaultReplication: usual, isWithheld } = await pollUntil(
     deps.clock,
     OTHERS,
@@ -164,7 +164,7 @@ function notReleased(log: Replication, cause: Error): DrError {
  * Waits until the nodes have the new settings. A node without them would still extend its logs. That would be detected,
  * so it costs an attempt but cannot produce a wrong restore point.
  */
-async function everyNodeHeard({ cluster, clock }: BarrierDeps): Promise<void> {
+export async function everyNodeHeard({ cluster, clock }: Pick<Deps, 'cluster' | 'clock'>): Promise<void> {
   const { version } = await readChains(cluster);
   const hasHeard = ({ answer }: NodeEvidence) =>
     answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= version;

@@ -19,6 +19,7 @@ export const CODEC = { flexbuffers: 2, bilrost: 6, headerAndCommand: 7 } as cons
 /** The numbers of commands in a header. */
 export const COMMAND = {
   terminate: 5,
+  invoke: 8,
   truncateOutbox: 9,
   proxyThrough: 10,
   attach: 11,
@@ -55,6 +56,7 @@ function decodeFlexbufferEnvelope(body: Uint8Array): RecordContent | undefined {
     ...(schema !== undefined && { register: { key: SCHEMA, value: toSchemaRegister(schema) } }),
     ...(rules !== undefined && decodeRules(valueAt(rules, 'command'))),
     ...decodeEffect(effect),
+    ...(['Invoke', 'ProxyThrough'].some((name) => name in recordIn(command)) && { isCall: true }),
     invocations: findInvocations(Object.values(recordIn(command))[0]),
   };
 }
@@ -80,6 +82,7 @@ function decodeHeaderEnvelope(body: Uint8Array): RecordContent {
     ...(command === COMMAND.upsertSchema && { register: { key: SCHEMA, value: decodeSchema() } }),
     ...(command === COMMAND.upsertRules && decodeRules(codec === CODEC.bilrost ? payload : undefined)),
     ...(command === COMMAND.invokerEffect && decodeEffect(value)),
+    ...((command === COMMAND.invoke || command === COMMAND.proxyThrough) && { isCall: true }),
     invocations: findInvocations(value),
   };
 }

@@ -9,7 +9,7 @@ import { decodeValue, type Fields, listOf, recordIn } from '../format/flexbuffer
 const COMMAND_NAMES: Readonly<Record<number, string>> = {
   4: 'PatchState',
   [COMMAND.terminate]: 'TerminateInvocation',
-  8: 'Invoke',
+  [COMMAND.invoke]: 'Invoke',
   13: 'RestartAsNewInvocation',
   [COMMAND.invokerEffect]: 'InvokerEffect',
 };

@@ -58,7 +58,7 @@ export async function refillLoglet(
   await onEach((address) => access.seal(address, loglet, firstOffset));
 }
 
-function* splitBySize(records: readonly ArchivedRecord[]): Iterable<readonly ArchivedRecord[]> {
+export function* splitBySize(records: readonly ArchivedRecord[]): Iterable<readonly ArchivedRecord[]> {
   let [start, size] = [0, 0];
   for (const [index, { body }] of records.entries()) {
     if (size > 0 && size + body.length > BATCH_BYTES) {

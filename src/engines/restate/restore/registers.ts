@@ -60,6 +60,20 @@ export async function provisionEmpty(
       hint: `${PROVISIONING_ADVICE} Then start the nodes with empty data directories, and plan again.`,
     });
   // A node fetches the deployments when it joins, and only every ten seconds after that, so they are written first.
+  await writeServices(context, old, plannedAt);
+  const { features, fingerprint } = await retry(clock, RETRYING, () => readNodes(context));
+  const wanted = old.nodes?.features ?? features;
+  if (features.toSorted().join() !== wanted.toSorted().join())
+    await patchRegister(context, NODES, (bytes, version) => patchFeatures(bytes, version, wanted));
+  return fingerprint;
+}
+
+/** Writes the deployments and the rules of the old cluster. */
+export async function writeServices(
+  context: RestateContext,
+  old: Pick<FoundSet, 'name' | 'registers'>,
+  plannedAt: number,
+): Promise<void> {
   for (const key of [SCHEMA, RULES]) {
     const value = old.registers.get(key);
     if (value === undefined) continue;
@@ -68,11 +82,6 @@ export async function provisionEmpty(
     const lifted = registerValue({ key, version, content: { kind: 'lifted', value }, from: old.name });
     await raise(context, key, key === SCHEMA ? lifted : value);
   }
-  const { features, fingerprint } = await retry(clock, RETRYING, () => readNodes(context));
-  const wanted = old.nodes?.features ?? features;
-  if (features.toSorted().join() !== wanted.toSorted().join())
-    await patchRegister(context, NODES, (bytes, version) => patchFeatures(bytes, version, wanted));
-  return fingerprint;
 }
 
 function isWorthRetrying(error: unknown): boolean {
@@ -80,7 +89,11 @@ function isWorthRetrying(error: unknown): boolean {
 }
 
 /** Writes a register unless it already has that version or a later one. */
-async function raise({ deps, clock }: RestateContext, key: string, value: RegisterValue): Promise<void> {
+export async function raise(
+  { deps, clock }: RestateContext,
+  key: string,
+  value: RegisterValue,
+): Promise<void> {
   const { registers } = deps.cluster;
   await retry(clock, RETRYING, async () => {
     const current = await registers.get(key);

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { readOrigin, writeOrigin } from '../../../repository/restate/bases/origins.ts';
+import { readPromotion, writePromotion } from '../../../repository/restate/bases/promotions.ts';
 import { withMethods } from '../../../system/ports.ts';
 
 /**
@@ -48,6 +49,8 @@ export async function publishOrigins(destination: Repository, repository: Reposi
     if (origin === undefined) continue;
     const { schemaVersion: _version, kind: _kind, digest: _digest, ...fields } = origin;
     await writeOrigin(repository, fields);
+    const promotion = await readPromotion(destination, origin.replaces);
+    if (promotion !== undefined) await writePromotion(repository, promotion);
   }
 }
 

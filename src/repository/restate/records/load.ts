@@ -243,7 +243,7 @@ class Loader {
 }
 
 /** Whether `saved` covers everything that the batch's writer had archived before this batch. */
-function followsOn({ runs, progress }: RecordObject, saved: Progress): boolean {
+export function followsOn({ runs, progress }: RecordObject, saved: Progress): boolean {
   return (progress?.logs ?? []).every(({ logId, from, next }) => {
     const before = runs.find((run) => run.logId === logId)?.from ?? next;
     return before <= (findExtent(saved, logId)?.next ?? from);

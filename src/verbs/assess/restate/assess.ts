@@ -29,6 +29,7 @@ import { assessCopies, type CopyInfo } from './copies.ts';
 import { runChecks } from './findings.ts';
 import { assessLog } from './logs.ts';
 import { assessNodes } from './servers.ts';
+import { describeStandby, findReplacement, findStandby } from './standby.ts';
 
 /**
  * How long a transient finding must last to be reported. A new leader or node seals a log and extends it a moment
@@ -108,6 +109,9 @@ async function assessOnce(
     deps.cluster.settings(),
   ]);
   const { evidence, store } = observation;
+  const standby = await findStandby({ deps, clock }, observation.nodes);
+  if (standby !== undefined)
+    return { observation, assessment: describeStandby({ deps, clock }, observation, standby) };
   const answering = observation.nodes.flatMap(({ address, answer }) =>
     answer.kind === 'answered' ? [address] : [],
   );
@@ -172,7 +176,9 @@ async function assessOnce(
       before: chains === undefined ? 0 : copiesIn(mostCopies(chains)),
     },
   });
-  const findings = await withRepository(deps, { observation, findings: checked });
+  const findings =
+    (await findReplacement(deps, checked)) ??
+    (await withRepository(deps, { observation, findings: checked }));
   const assessment: Assessment = {
     cluster: {
       id: rebuilt.identity?.fingerprint.toString() ?? 'unknown',
@@ -346,7 +352,7 @@ function clusterVerdict(
   servers: Assessment['logServers'],
   findings: Assessment['findings'],
 ): Assessment['verdict'] {
-  const isLost = findings.some(({ code }) => code === 'CLUSTER_LOST');
+  const isLost = findings.some(({ code }) => code === 'CLUSTER_LOST' || code === 'CLUSTER_REPLACED');
   if (!isLost && servers.every(({ state }) => state === 'unreachable')) return 'unreachable';
   return findings.some(({ severity }) => severity !== 'info') ? 'attention' : 'ok';
 }

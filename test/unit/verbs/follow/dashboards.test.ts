@@ -5,11 +5,17 @@ import { expect, test } from 'vitest';
 const ROOT = join(import.meta.dirname, '../../../..');
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8');
 
-test.each(['backup-alerts.yaml', 'grafana.json'])('%s queries only metrics that exist', (file) => {
-  const code = read('src/engines/follow/metrics.ts') + read('src/log/server/server.ts');
-  const asked = new Set(read(`docs/operations/${file}`).match(/vlog_dr_[a-z_]+/g));
-  expect(asked.size).toBeGreaterThan(5);
-  // The source code names each metric without its prefix.
-  const unknown = [...asked].filter((name) => !code.includes(name.replace(/^vlog_dr_(logserver_)?/, '')));
-  expect(unknown).toEqual([]);
-});
+test.each(['backup-alerts.yaml', 'standby-alerts.yaml', 'grafana.json'])(
+  '%s queries only metrics that exist',
+  (file) => {
+    const code =
+      read('src/engines/follow/metrics.ts') +
+      read('src/verbs/standby/metrics.ts') +
+      read('src/log/server/server.ts');
+    const asked = new Set(read(`docs/operations/${file}`).match(/vlog_dr_[a-z_]+/g));
+    expect(asked.size).toBeGreaterThan(5);
+    // The source code names each metric without its prefix.
+    const unknown = [...asked].filter((name) => !code.includes(name.replace(/^vlog_dr_(logserver_)?/, '')));
+    expect(unknown).toEqual([]);
+  },
+);

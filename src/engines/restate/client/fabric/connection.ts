@@ -79,6 +79,8 @@ export interface FabricCall {
   readonly payload: Uint8Array;
   /** The call writes, so its outcome is unknown if no reply arrives. */
   readonly changes: boolean;
+  /** Replaces the timeout of the connection. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** The statuses with which a node declines a call without processing it. After any other status the call may have had its effect. */
@@ -151,10 +153,10 @@ export class FabricConnection {
     return this.#failure === undefined;
   }
 
-  async call({ service, type, sortCode, payload, changes }: FabricCall): Promise<Uint8Array> {
+  async call({ service, type, sortCode, payload, changes, timeoutMs }: FabricCall): Promise<Uint8Array> {
     this.#lastId += 1;
     const call = { id: this.#lastId, service, type, sortCode: sortCode.toString(), payload };
-    const { datagram } = await this.#exchange(call.id, { datagram: { call } }, { type, changes });
+    const { datagram } = await this.#exchange(call.id, { datagram: { call } }, { type, changes, timeoutMs });
     const { status, payload: reply = new Uint8Array() } = datagram?.reply ?? {};
     if (status === undefined) return reply;
     const subject = `restate ${type} at ${this.#target.address}`;
@@ -200,9 +202,9 @@ export class FabricConnection {
   #exchange(
     id: number,
     frame: object,
-    { type, changes }: Pick<FabricCall, 'type' | 'changes'>,
+    { type, changes, timeoutMs = this.#target.timeoutMs }: Pick<FabricCall, 'type' | 'changes' | 'timeoutMs'>,
   ): Promise<IncomingFrame> {
-    const { address, timeoutMs } = this.#target;
+    const { address } = this.#target;
     const subject = `${type} at ${address}`;
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => settle(new Error(`no reply within ${timeoutMs} ms`)), timeoutMs);

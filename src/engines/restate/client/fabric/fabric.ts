@@ -7,10 +7,17 @@ import { systemClock } from '../../../../system/machine.ts';
 import { retry } from '../../../../system/retry.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../../cluster.ts';
 import { encodeMessage, type Field, lengthPrefixed, Message } from '../../format/bilrost.ts';
+import { encodeFlexbuffers, readFlexbuffer, recordIn } from '../../format/flexbuffers.ts';
 import type { RestateClient } from '../client.ts';
 import { type FabricCall, FabricConnection } from './connection.ts';
 
-const SERVICE = { logServerData: 26, logServerMeta: 27, sequencerMeta: 45, partitionLeader: 55 } as const;
+const SERVICE = {
+  logServerData: 26,
+  logServerMeta: 27,
+  sequencerMeta: 45,
+  partitionManager: 54,
+  partitionLeader: 55,
+} as const;
 /** The statuses in a log-server's reply, by their numbers. */
 const STATUSES = [
   'unknown',
@@ -154,6 +161,25 @@ export class Fabric implements RecordAccess {
     throw new PortError('unavailable', {
       subject: `restate IngestRequest at ${address}`,
       message: `the node did not append to partition ${partitionId}; it may not be the leader`,
+    });
+  }
+
+  /** Returns the LSN of the new snapshot. Unlike the other messages, this one is in FlexBuffers. */
+  async createSnapshot(address: string, partitionId: number, timeoutMs: number): Promise<bigint> {
+    const reply = await (await this.#connect(address)).call({
+      service: SERVICE.partitionManager,
+      type: 'CreateSnapshotRequest',
+      sortCode: BigInt(partitionId),
+      payload: encodeFlexbuffers({ partition_id: BigInt(partitionId), min_target_lsn: null }).subarray(1),
+      changes: true,
+      timeoutMs,
+    });
+    const { Ok, Err } = recordIn(recordIn(decoded(address, () => readFlexbuffer(reply))).result);
+    const lsn = recordIn(Ok).min_applied_lsn;
+    if (typeof lsn === 'bigint') return lsn;
+    throw new PortError('unavailable', {
+      subject: `restate snapshot of partition ${partitionId} at ${address}`,
+      message: String(recordIn(Err).SnapshotCreationFailed ?? 'the reply names no snapshot'),
     });
   }
 

@@ -2,8 +2,11 @@ import { type Book, findPartition, type Ledger, listAccounts, type Payment } fro
 
 /** The damage that a recovery has announced. Without any of these fields, nothing may be missing. */
 export interface Allowance {
-  /** The cluster went back to the restore point made at `at`. The old cluster had stopped by `until`. */
-  readonly restorePoint?: { readonly at: number; readonly until: number };
+  /**
+   * The cluster went back to the restore point made at `at`. The old cluster had stopped by `until`. The cut of a
+   * standby is not one instant, so its promotion also states the time of the newest record that it retains.
+   */
+  readonly restorePoint?: { readonly at: number; readonly until: number; readonly newestAt?: number };
   /**
    * These partitions may have lost records. Payments acknowledged before `since` were complete in the part of the log that
    * survived, and payments begun after `until` are new work. Both must be intact.
@@ -182,7 +185,8 @@ function findLastActivity({ acknowledgedAt = Infinity, job }: Payment, until: nu
 }
 
 function isAfterRestorePoint(payment: Payment, allowance: Allowance): boolean {
-  return payment.begunAt > (allowance.restorePoint?.at ?? Infinity) && mayBeRolledBack(payment, allowance);
+  const { at = Infinity, newestAt = at } = allowance.restorePoint ?? {};
+  return payment.begunAt > newestAt && mayBeRolledBack(payment, allowance);
 }
 
 /** Going back to a restore point also undoes the losses that were written off after it. */

@@ -175,7 +175,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         describe:
           'Take a snapshot of every partition, so that a replica can start after its log has been trimmed.',
         isNeeded: isServing,
-        run: takeSnapshots,
+        run: (input) => takeSnapshots(input, input.old.table?.partitions ?? []),
         onError: (error, { reporter }) =>
           reporter.warn(
             `No new snapshots were taken: ${causeOf(error)} Run \`restatectl snapshots create\`.`,
@@ -263,7 +263,10 @@ async function checkApplication(
   return { messages, ...(await checkInvocations(messaging)) };
 }
 
-async function updateConfiguration({ config, plan }: Restoring, fingerprint: string): Promise<boolean> {
+export async function updateConfiguration(
+  { config, plan }: Pick<Restoring, 'config'> & { readonly plan: Pick<RestoreClusterPlan, 'cluster'> },
+  fingerprint: string,
+): Promise<boolean> {
   await handOverRuns(config.stateDir, { from: plan.cluster.id, to: fingerprint });
   return await replaceFingerprint(config.file, BigInt(plan.cluster.id), BigInt(fingerprint));
 }
@@ -271,8 +274,11 @@ async function updateConfiguration({ config, plan }: Restoring, fingerprint: str
 const SNAPSHOTS_AT_A_TIME = 4;
 const RETRYING = { forMs: 30_000, everyMs: 250 };
 
-async function takeSnapshots({ deps, clock, old }: Restoring): Promise<void> {
-  await TaskPool.each(old.table?.partitions ?? [], SNAPSHOTS_AT_A_TIME, ({ id }) =>
+export async function takeSnapshots(
+  { deps, clock }: Pick<Restoring, 'deps' | 'clock'>,
+  partitions: readonly { readonly id: number }[],
+): Promise<void> {
+  await TaskPool.each(partitions, SNAPSHOTS_AT_A_TIME, ({ id }) =>
     retry(clock, RETRYING, () => deps.cluster.snapshotPartition(id)),
   );
 }

@@ -38,7 +38,10 @@ export async function recordUnlisted({ deps, plan }: Recording, fingerprint: str
     await writeUnlisted(deps.partitionSnapshots, BigInt(fingerprint), addresses);
 }
 
-export async function backUp({ deps, backups, reporter }: Recording, fingerprint: string): Promise<boolean> {
+export async function backUp(
+  { deps, backups, reporter }: Omit<Recording, 'plan'>,
+  fingerprint: string,
+): Promise<boolean> {
   const { cluster, name } = deps;
   const expected = { name, fingerprint: BigInt(fingerprint) };
   const taken = await takeSet(cluster, expected);

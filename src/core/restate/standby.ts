@@ -1,0 +1,93 @@
+import { z } from 'zod';
+import { type Frozen, pointIdSchema, positionSchema } from '../codec/common.ts';
+import type { Loglet, Segment } from './values.ts';
+
+const count = z.number().int().min(0);
+export const fingerprintSchema = z.string().regex(/^\d{1,20}$/);
+
+/** A consistent cut of production's logs. Its times are by the clocks of production's nodes. */
+const cutSchema = z.object({
+  /** The cut has everything that was committed before this time. */
+  at: count,
+  /** It has no record that was created after this time. */
+  newestAt: count,
+  logs: z.array(
+    z.object({
+      logId: count,
+      end: positionSchema,
+      outbox: z.object({
+        enqueued: z.number().int(),
+        received: z.number().int(),
+        alsoReceived: z.array(count),
+      }),
+    }),
+  ),
+});
+export type StandbyCut = Frozen<z.infer<typeof cutSchema>>;
+
+/** A standby passes through these phases in order. From `final` on, its cut no longer changes. */
+export const PHASES = ['seeding', 'following', 'promoting', 'final', 'promoted'] as const;
+export type Phase = (typeof PHASES)[number];
+
+/** The register in which a standby describes itself. It is in the standby's own metadata store. */
+export const standbyStateSchema = z.object({
+  schemaVersion: z.literal(1),
+  phase: z.enum(PHASES),
+  /** The standby's own fingerprint. */
+  fingerprint: fingerprintSchema,
+  source: z.object({
+    fingerprint: fingerprintSchema,
+    history: count,
+    base: z.object({ id: pointIdSchema, at: count }),
+  }),
+  /** The cut is written before its records are stored, so no log ever holds a record beyond it. */
+  cut: cutSchema,
+});
+export type StandbyState = Frozen<z.infer<typeof standbyStateSchema>>;
+
+/** The work that a promotion gives up. */
+export const lossSchema = z.strictObject({
+  /** Everything that was committed before this time is retained. */
+  at: count,
+  /** Nothing that was begun after this time is retained. */
+  newestAt: count,
+  /** Absent if the archive was not read. Nothing is known about production's work after it. */
+  archivedUntil: count.exactOptional(),
+  /** The number of archived records beyond the cut. */
+  records: count,
+  /** The calls from outside that those records show. The promoted cluster has not received these requests. */
+  calls: z.array(
+    z.strictObject({ id: z.string(), target: z.string(), idempotencyKey: z.string().exactOptional() }),
+  ),
+  /** The number of other invocations that lose progress, and may repeat steps. */
+  setBack: count,
+});
+export type StandbyLoss = Frozen<z.infer<typeof lossSchema>>;
+
+export const FREEZE_REASON = 'vlog-dr standby';
+
+/**
+ * The generation of the sequencer in a standby's loglets, which no node reaches. With a past generation, Restate would
+ * regard the sequencer as gone, and would seal a loglet whenever it saw a write that had not reached every node yet.
+ */
+export const FEEDER_GENERATION = 1_000_000;
+
+export function toFedLoglet(loglet: Loglet): Loglet {
+  return { ...loglet, sequencer: { ...loglet.sequencer, generation: FEEDER_GENERATION } };
+}
+
+export function isFed(segment: Segment | undefined): boolean {
+  return segment?.kind === 'replicated' && segment.sequencer.generation === FEEDER_GENERATION;
+}
+
+/** Whether a leader of the standby itself has extended the log. */
+export function hasOwnSegment(segments: readonly Segment[]): boolean {
+  return segments.some((segment) => segment.kind !== 'sealed' && !isFed(segment));
+}
+
+export function hasReached({ phase }: Pick<StandbyState, 'phase'>, wanted: Phase): boolean {
+  return PHASES.indexOf(phase) >= PHASES.indexOf(wanted);
+}
+
+export const SEED_AGAIN =
+  'To seed it again, run `vlog-dr empty-nodes` with its configuration; `standby follow` then continues by itself.';

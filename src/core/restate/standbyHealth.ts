@@ -1,0 +1,138 @@
+import { z } from 'zod';
+import { type Frozen, positionSchema } from '../codec/common.ts';
+import { durationText, listOf, momentText } from '../text.ts';
+import { hasReached, SEED_AGAIN, type StandbyState } from './standby.ts';
+
+/** Decides what is wrong with a standby. `standby status`, `standby follow` and `assess` all report this. Pure. */
+
+export const standbyPartitionSchema = z.object({
+  id: z.number(),
+  /** The LSN after the last record of the standby's cut. */
+  end: positionSchema,
+  /** The number of working replicas; `null` if no node reports them. */
+  replicas: z.number().nullable(),
+  /** The records that the most advanced replica has yet to apply; `null` if that is unknown. */
+  unapplied: z.number().nullable(),
+  /** Whether a write quorum of the log's nodes is reachable. */
+  isWritable: z.boolean(),
+  /** Whether the partition has, or has had, a leader of its own. */
+  hasDiverged: z.boolean(),
+});
+type Partition = Frozen<z.infer<typeof standbyPartitionSchema>>;
+
+export interface StandbyObservation {
+  readonly state: StandbyState;
+  /** By the clocks of the standby's nodes. */
+  readonly now: number;
+  readonly nodes: readonly { readonly name: string; readonly isReachable: boolean }[];
+  readonly partitions: readonly Partition[];
+  readonly archive: {
+    /** The time up to which production's archive is complete. */
+    readonly until?: number;
+    /** Why the repository cannot be read. */
+    readonly failure?: string;
+    /** Why the standby can never catch up with production. */
+    readonly outdated?: string;
+    readonly replacedBy?: string;
+  };
+}
+
+/** These names are permanent, because alert rules use them. */
+export const STANDBY_ALARMS = [
+  'seedAgain',
+  'promotionUnfinished',
+  'productionSilent',
+  'repositoryFailing',
+  'standbyBehind',
+  'standbyDegraded',
+  'standbyFailing',
+  'trimFailing',
+] as const;
+
+export const standbyAlarmSchema = z.object({ kind: z.enum(STANDBY_ALARMS), message: z.string() });
+export type StandbyAlarm = Frozen<z.infer<typeof standbyAlarmSchema>>;
+
+/** The follower of an idle cluster extends the archive every five seconds. */
+const SILENT_MS = 15_000;
+export const BEHIND_MS = 30_000;
+
+export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
+  const { state, now, archive, nodes, partitions } = observation;
+  if (state.phase === 'promoted') return [];
+  if (state.phase === 'seeding')
+    return [
+      {
+        kind: 'standbyBehind',
+        message: 'The standby is not seeded yet. Keep `vlog-dr standby follow` running.',
+      },
+    ];
+  if (hasReached(state, 'promoting'))
+    return [
+      {
+        kind: 'promotionUnfinished',
+        message:
+          'A promotion has begun, and has not finished. If it was interrupted, resume its run or promote again.',
+      },
+    ];
+  const { until, failure, outdated } = archive;
+  const unreachable = nodes.flatMap(({ name, isReachable }) => (isReachable ? [] : [name]));
+  const degraded = listOf(
+    unreachable.length > 0 && `These nodes of the standby are unreachable: ${unreachable.join(', ')}.`,
+    ...listUnready(partitions),
+  );
+  const stale = describeDiverged(observation) ?? outdated;
+  return listOf<StandbyAlarm>(
+    stale !== undefined && {
+      kind: 'seedAgain',
+      message: `${stale} The standby stays at ${momentText(state.cut.at)}. ${SEED_AGAIN}`,
+    },
+    until !== undefined &&
+      now - until > SILENT_MS && {
+        kind: 'productionSilent',
+        message: `Production's archive ends at ${momentText(until)}, ${durationText(now - until)} ago. Production or its follower has stopped, or cannot reach the repository.`,
+      },
+    failure !== undefined && {
+      kind: 'repositoryFailing',
+      message: `The repository cannot be read: ${failure}`,
+    },
+    stale === undefined &&
+      until !== undefined &&
+      until - state.cut.at > BEHIND_MS && {
+        kind: 'standbyBehind',
+        message: `The standby is ${durationText(until - state.cut.at)} behind the archive. Check that \`vlog-dr standby follow\` is running, and that production is not saturated.`,
+      },
+    degraded.length > 0 && { kind: 'standbyDegraded', message: degraded.join(' ') },
+  );
+}
+
+/** The reasons why a promotion could not finish. No consent overrides them. */
+export function findPromotionObstacles(observation: StandbyObservation): string[] {
+  if (observation.state.phase === 'seeding') return ['The standby is not seeded yet.'];
+  return listOf(describeDiverged(observation), ...listUnready(observation.partitions));
+}
+
+function describeDiverged({ state, partitions }: StandbyObservation): string | undefined {
+  if (hasReached(state, 'final')) return undefined;
+  return describe(
+    partitions,
+    'were given a leader without a promotion, and no longer match production',
+    (one) => one.hasDiverged,
+  );
+}
+
+function listUnready(partitions: readonly Partition[]): string[] {
+  return listOf(
+    describe(partitions, 'have too few reachable log-servers', ({ isWritable }) => !isWritable),
+    describe(partitions, 'have no working replica', ({ replicas }) => replicas === 0),
+    describe(partitions, 'are not reported by any node', ({ replicas }) => replicas === null),
+  );
+}
+
+function describe(
+  partitions: readonly Partition[],
+  problem: string,
+  matches: (one: Partition) => boolean,
+): string | undefined {
+  const ids = partitions.filter(matches).map(({ id }) => id);
+  return ids.length === 0 ? undefined : `These partitions ${problem}: ${ids.join(', ')}.`;
+}

@@ -1,0 +1,157 @@
+import { largest } from '../../../core/compare.ts';
+import { causeOf, isFailure } from '../../../core/errors.ts';
+import { canExtend } from '../../../core/restate/endLog.ts';
+import { findExtent } from '../../../core/restate/history.ts';
+import type { Services } from '../../../core/restate/services.ts';
+import {
+  hasOwnSegment,
+  type StandbyCut,
+  type StandbyLoss,
+  type StandbyState,
+} from '../../../core/restate/standby.ts';
+import type { StandbyObservation } from '../../../core/restate/standbyHealth.ts';
+import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
+import { listFamily } from '../../../repository/restate/bases/branches.ts';
+import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { readClusterTime } from '../client/clusterClock.ts';
+import { decodeChains, decodeNodes } from '../format/decode.ts';
+import type { RestateContext } from '../observe/observe.ts';
+import { ServiceLedger } from '../restore/serviceLedger.ts';
+import { CutFinder } from './cutFinder.ts';
+import { openHistory } from './replicator.ts';
+import { loadServices, readRegister, type StandbyContext } from './state.ts';
+
+/** Reads the standby's nodes and production's archive. It changes nothing, and does not contact production. */
+export async function observeStandby(
+  { deps, clock }: RestateContext,
+  state: StandbyState,
+): Promise<StandbyObservation> {
+  const { cluster, backups } = deps;
+  // The time is read first, so that slow requests do not look like lag.
+  const now = await readClusterTime({ cluster, clock });
+  const [observed, { nodes }, chains, replicas, archive] = await Promise.all([
+    cluster.observe(),
+    readRegister(cluster, NODES, decodeNodes),
+    readRegister(cluster, CHAINS, decodeChains),
+    cluster.replicas(),
+    observeArchive(backups, state),
+  ]);
+  const joined = observed.flatMap(
+    ({ answer }) => (answer.kind === 'answered' && answer.ident.node?.id) || [],
+  );
+  const partitions = state.cut.logs.map(({ logId, end }) => {
+    const segments = chains.logs.get(logId) ?? [];
+    const { nodeset = joined, replication = chains.defaultReplication ?? {} } =
+      lastReplicated(segments) ?? {};
+    const own = replicas?.filter(({ partitionId }) => partitionId === logId);
+    const working = own?.filter(({ broken }) => broken === undefined) ?? [];
+    const applied = working.map(({ appliedLsn }) => appliedLsn).reduce(largest, 0n);
+    return {
+      id: logId,
+      end,
+      replicas: own === undefined ? null : working.length,
+      unapplied: working.length === 0 ? null : Number(largest(0n, end - 1n - applied)),
+      isWritable: canExtend(
+        replication,
+        nodeset.filter((id) => joined.includes(id)),
+        nodes,
+      ),
+      hasDiverged: hasOwnSegment(segments) || working.some(({ leads }) => leads),
+    };
+  });
+  const inService = nodes.filter(({ storageState }) => storageState !== 'disabled');
+  return {
+    state,
+    now,
+    archive,
+    partitions,
+    nodes: inService.map(({ id, name }) => ({ name, isReachable: joined.includes(id) })),
+  };
+}
+
+export async function observeArchive(
+  backups: SetBackups | undefined,
+  { source, cut, fingerprint }: StandbyState,
+): Promise<StandbyObservation['archive']> {
+  if (backups === undefined) return { failure: 'The configuration names no repository.' };
+  try {
+    const [{ histories }, current] = await Promise.all([
+      new RecordArchive(backups.repository, BigInt(source.fingerprint)).summarize(),
+      findCurrentCluster(backups, BigInt(source.fingerprint)).then(String),
+    ]);
+    const newest = histories.at(-1);
+    if (current !== source.fingerprint && current !== fingerprint)
+      return {
+        replacedBy: current,
+        outdated: `A restore or a promotion has replaced production with cluster ${current}.`,
+      };
+    if (newest === undefined) return { failure: `It has no archive of cluster ${source.fingerprint}.` };
+    const until = Math.max(...histories.map(({ completeUntil = 0 }) => completeUntil));
+    if (newest.number !== source.history)
+      return {
+        until,
+        outdated: `The archive has begun history ${newest.number}, which does not continue the standby's records.`,
+      };
+    if (newest.logs.length > cut.logs.length) return { until, outdated: 'Production has new partitions.' };
+    if (cut.logs.some(({ logId, end }) => (findExtent(newest, logId)?.from ?? 0n) > end))
+      return { until, outdated: 'The records that the standby needs next have expired from the archive.' };
+    return { until };
+  } catch (error) {
+    if (!isFailure(error)) throw error;
+    return { failure: causeOf(error) };
+  }
+}
+
+/** Follows restores and promotions from a cluster to the one that has replaced it last. */
+export async function findCurrentCluster(backups: SetBackups, configured: bigint): Promise<bigint> {
+  const origins = (await listFamily(backups, configured)).flatMap(({ origin }) => origin ?? []);
+  origins.sort((a, b) => b.restoredAt - a.restoredAt);
+  const line = new Set([String(configured)]);
+  // A set's iterator also visits the elements that are added on the way.
+  for (const fingerprint of line) {
+    const next =
+      origins.find(({ replaces }) => replaces === fingerprint)?.fingerprint ??
+      (await readPromotion(backups.repository, fingerprint))?.successor;
+    if (next !== undefined) line.add(next);
+  }
+  return BigInt([...line].at(-1) ?? configured);
+}
+
+export interface Preview {
+  readonly cut: StandbyCut;
+  readonly loss: StandbyLoss;
+  readonly services: Services;
+  /** Why the cut ends before the archive does, apart from messages in flight. */
+  readonly obstacles: readonly string[];
+}
+
+/** Finds the cut that a promotion would reach now, without storing anything. */
+export async function previewPromotion(
+  context: StandbyContext,
+  { state, archive }: Pick<StandbyObservation, 'state' | 'archive'>,
+): Promise<Preview> {
+  const saved = await loadServices(context.deps.cluster);
+  const describe = (registers: typeof saved) => new ServiceLedger(registers).findInForce(new Map()).services;
+  let { cut } = state;
+  const unread = { cut, loss: describeUnknownLoss(cut), services: describe(saved), obstacles: [] };
+  if (archive.failure !== undefined || !['following', 'promoting'].includes(state.phase)) return unread;
+  try {
+    const finder = CutFinder.fromCut(await openHistory(context, state.source), cut, saved);
+    for (let hasMore = true; hasMore; ) ({ cut = cut, hasMore } = await finder.advance());
+    return {
+      cut,
+      loss: finder.describeLoss(),
+      services: describe(finder.services),
+      obstacles: finder.obstacles,
+    };
+  } catch (error) {
+    if (!isFailure(error)) throw error;
+    return { ...unread, obstacles: [`The archive cannot be read: ${causeOf(error)}`] };
+  }
+}
+
+export function describeUnknownLoss({ at, newestAt }: StandbyCut): StandbyLoss {
+  return { at, newestAt, records: 0, calls: [], setBack: 0 };
+}

@@ -1,0 +1,156 @@
+import { largest } from '../../../core/compare.ts';
+import { DrError, PortError } from '../../../core/errors.ts';
+import {
+  hasOwnSegment,
+  hasReached,
+  isFed,
+  type StandbyCut,
+  type StandbyLoss,
+} from '../../../core/restate/standby.ts';
+import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
+import { decodeChains } from '../format/decode.ts';
+import { rereadEpochs } from '../registers/patch.ts';
+import { writeServices } from '../restore/registers.ts';
+import { raiseEpochs } from './epochs.ts';
+import { describeUnknownLoss } from './observe.ts';
+import { Replicator, watchStandby } from './replicator.ts';
+import {
+  enterPhase,
+  loadServices,
+  RETRYING,
+  readRegister,
+  requireState,
+  type StandbyContext,
+  writeState,
+} from './state.ts';
+
+/** The changes that turn a standby into a working cluster, in their order. Every function here is idempotent. */
+
+export interface Ends {
+  readonly logs: readonly { readonly logId: number | string; readonly end: bigint }[];
+}
+
+function findEnd({ logs }: Ends, wanted: number): bigint {
+  return logs.find(({ logId }) => Number(logId) === wanted)?.end ?? 0n;
+}
+
+/** Takes the standby over from its follower, applies the rest of the archive, and makes that cut final. */
+export function finishAtArchive(
+  context: StandbyContext,
+  planned: Ends,
+  readsArchive: boolean,
+): Promise<StandbyLoss> {
+  return retry(context.clock, RETRYING, async () => {
+    const replicator = new Replicator(context, await enterPhase(context, 'promoting'));
+    if (hasReached(replicator.state, 'final')) return describeUnknownLoss(replicator.state.cut);
+    const [finder] = await Promise.all([readsArchive && replicator.openFinder(), replicator.feed()]);
+    for (let hasMore = readsArchive; hasMore; ) ({ hasMore } = await replicator.advance());
+    const { state } = replicator;
+    if (state.cut.logs.some(({ logId, end }) => end < findEnd(planned, logId)))
+      throw new DrError('E_PLAN_OUT_OF_DATE', {
+        message:
+          'The archive no longer reaches the cut of the plan, so more work would be lost. No partition has a leader yet.',
+        hint: 'Plan again.',
+      });
+    await writeState(context.deps.cluster, { ...state, phase: 'final' });
+    return finder ? finder.describeLoss() : describeUnknownLoss(state.cut);
+  });
+}
+
+/** Makes the ends of a stopped production the final cut. It needs no proof, because it leaves out no record. */
+export function finishAtEnds(context: StandbyContext, ends: Ends & { readonly at: number }): Promise<void> {
+  return retry(context.clock, RETRYING, async () => {
+    const state = await enterPhase(context, 'promoting');
+    const logs = state.cut.logs.map((log) => ({ ...log, end: findEnd(ends, log.logId) }));
+    const isFinal = hasReached(state, 'final');
+    const conflicts = ({ logId, end }: StandbyCut['logs'][number]): boolean =>
+      isFinal ? end !== findEnd(ends, logId) : end > findEnd(ends, logId);
+    if (state.cut.logs.some(conflicts))
+      throw new DrError('E_STANDBY', {
+        message:
+          'The cut of the standby contradicts the ends of production’s logs. Another promotion may have run.',
+      });
+    if (!isFinal)
+      await writeState(context.deps.cluster, {
+        ...state,
+        phase: 'final',
+        cut: { at: ends.at, newestAt: ends.at, logs },
+      });
+  });
+}
+
+/** Stores any missing record of the final cut, and ends each chain exactly there. */
+export function sealAtCut(context: StandbyContext): Promise<void> {
+  const { cluster } = context.deps;
+  return retry(context.clock, RETRYING, async () => {
+    const [state, chains] = await Promise.all([
+      requireState(cluster),
+      readRegister(cluster, CHAINS, decodeChains),
+    ]);
+    const open = state.cut.logs.filter(
+      ({ logId, end }) => !chains.logs.get(logId)?.some((one) => one.base >= end && !isFed(one)),
+    );
+    await new Replicator(context, state).feed(open);
+    const seals = open.map(async ({ logId, end }) => {
+      // A controller that has not learned of the newest segment yet reports the previous seal.
+      const { lsn } = await cluster.seal({ logId, reason: 'promotion' });
+      if (lsn !== end)
+        throw new PortError('conflict', {
+          subject: `seal log ${logId}`,
+          message: `it ends at ${lsn}, not at ${end}`,
+        });
+    });
+    await Promise.all(seals);
+  });
+}
+
+/** Gives the nodes production's deployments, subscriptions and rules, and waits until the reachable ones have them. */
+export async function activateServices(context: StandbyContext, plannedAt: number): Promise<void> {
+  const {
+    deps: { cluster },
+    clock,
+  } = context;
+  const registers = await retry(clock, RETRYING, () => loadServices(cluster));
+  const state = await requireState(cluster);
+  const current = await cluster.registers.get(SCHEMA);
+  const chains = await readRegister(cluster, CHAINS, decodeChains);
+  // After an interrupted promotion the cluster may already serve, and may have newer deployments.
+  if (current !== undefined && [...chains.logs.values()].some(hasOwnSegment)) return;
+  await writeServices(context, { name: 'the standby', registers }, plannedAt);
+  const wanted = (await cluster.registers.get(SCHEMA))?.version ?? 0;
+  const watch = watchStandby(context, state);
+  await retry(clock, RETRYING, async () => {
+    const { reachable } = await watch.poll();
+    const idents = await Promise.all([...reachable.values()].map((address) => cluster.identify(address)));
+    if (idents.every(({ versions }) => (versions.get(SCHEMA) ?? 0) >= wanted)) return;
+    throw new PortError('unavailable', { subject: `restate ${SCHEMA}`, message: 'a node has not loaded it' });
+  });
+}
+
+/** Allows elections once a replica of each partition has applied the cut, and so knows production's last epoch. */
+export async function electLeaders(context: StandbyContext): Promise<void> {
+  const {
+    deps: { cluster },
+    clock,
+  } = context;
+  const { cut } = await requireState(cluster);
+  const countUnapplied = async (): Promise<bigint> => {
+    const replicas = (await cluster.replicas()) ?? [];
+    return cut.logs.reduce((sum, { logId, end }) => {
+      const applied = replicas.flatMap((one) => (one.partitionId === logId ? one.appliedLsn : []));
+      return sum + largest(0n, end - 1n - applied.reduce(largest, 0n));
+    }, 0n);
+  };
+  for (let left = await countUnapplied(); left > 0n; ) {
+    const before = left;
+    left = await pollUntil(clock, RETRYING, countUnapplied, (count) => count === 0n);
+    if (left >= before)
+      throw new DrError('E_UNREACHABLE', {
+        message: `The partitions have yet to apply ${left} records, and made no progress for a minute. No leader was elected.`,
+        hint: 'Check the output of the nodes, then resume the run.',
+      });
+  }
+  await retry(clock, RETRYING, () => raiseEpochs(context, { unfreezes: true }));
+  await rereadEpochs(cluster);
+}

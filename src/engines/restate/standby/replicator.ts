@@ -1,0 +1,109 @@
+import type { Span } from '../../../core/archive.ts';
+import { sumBy } from '../../../core/compare.ts';
+import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import type { StandbyCut, StandbyState } from '../../../core/restate/standby.ts';
+import { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
+import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { retry } from '../../../system/retry.ts';
+import { type ClusterView, ClusterWatch } from '../archive/clusterWatch.ts';
+import { type Advance, CutFinder } from './cutFinder.ts';
+import { LogFeeder } from './logFeeder.ts';
+import { loadServices, type StandbyContext, type StoredState, saveServices, writeState } from './state.ts';
+
+const LOGS_AT_A_TIME = 32;
+/** The records of a cut stay in memory during these attempts, so they do not depend on the repository. */
+const FEEDING = { attempts: 5, everyMs: 250 };
+
+export function openHistory(
+  { backups }: StandbyContext,
+  { fingerprint, history }: StandbyState['source'],
+): Promise<HistoryTail> {
+  return HistoryTail.open(new RecordArchive(backups.repository, BigInt(fingerprint)), history);
+}
+
+export function watchStandby({ deps, clock }: StandbyContext, { fingerprint }: StandbyState): ClusterWatch {
+  return new ClusterWatch({
+    cluster: deps.cluster,
+    clock,
+    expected: { name: deps.name, fingerprint: BigInt(fingerprint) },
+  });
+}
+
+/**
+ * Copies the archive into a standby, one proven cut at a time. The follower and a promotion both use it. After any
+ * failure, read the state again and create a new one.
+ */
+export class Replicator {
+  state: StoredState;
+  readonly #context: StandbyContext;
+  readonly #watch: ClusterWatch;
+  readonly #feeders = new Map<number, LogFeeder>();
+  #tail: Promise<HistoryTail> | undefined;
+  #finder: CutFinder | undefined;
+
+  constructor(context: StandbyContext, state: StoredState) {
+    this.#context = context;
+    this.state = state;
+    this.#watch = watchStandby(context, state);
+  }
+
+  /** The repository is opened only when it is needed, so that a standby can be promoted without it. */
+  openTail(): Promise<HistoryTail> {
+    this.#tail ??= openHistory(this.#context, this.state.source);
+    return this.#tail;
+  }
+
+  async openFinder(): Promise<CutFinder> {
+    this.#finder ??= CutFinder.fromCut(
+      await this.openTail(),
+      this.state.cut,
+      await loadServices(this.#context.deps.cluster),
+    );
+    return this.#finder;
+  }
+
+  /** Records the next proven cut, and then stores its records. */
+  async advance(): Promise<{ readonly records: number; readonly hasMore: boolean }> {
+    const finder = await this.openFinder();
+    const { services } = finder;
+    const { cut, records, hasMore } = await finder.advance();
+    if (cut === undefined) return { records: 0, hasMore };
+    // This also checks that the nodes were not emptied and seeded again by another process.
+    const view = await this.#watch.poll();
+    if (finder.services !== services) await saveServices(this.#context, finder.services);
+    this.state = await writeState(this.#context.deps.cluster, { ...this.state, cut });
+    await this.feed(
+      cut.logs.filter(({ logId }) => records.has(logId)),
+      records,
+      view,
+    );
+    return { records: sumBy([...records.values()], ({ length }) => length), hasMore };
+  }
+
+  /** Stores the records of the current cut that these logs lack. */
+  async feed(
+    logs: StandbyCut['logs'] = this.state.cut.logs,
+    held: Advance['records'] = new Map(),
+    known?: ClusterView,
+  ): Promise<void> {
+    await retry(this.#context.clock, FEEDING, async (earlier) => {
+      const view = (earlier === 0 && known) || (await this.#watch.poll());
+      await TaskPool.each(logs, LOGS_AT_A_TIME, ({ logId, end }) => {
+        const feeder = this.#feeders.get(logId) ?? new LogFeeder(this.#context, logId);
+        this.#feeders.set(logId, feeder);
+        return feeder.feed(view, end, (span) => this.#read(logId, span, held.get(logId) ?? []));
+      });
+    });
+  }
+
+  async *#read(
+    logId: number,
+    span: Span,
+    held: readonly ArchivedRecord[],
+  ): AsyncIterable<readonly ArchivedRecord[]> {
+    const first = held[0]?.lsn ?? span.to;
+    if (first <= span.from) yield held.slice(Number(span.from - first));
+    else yield* (await this.openTail()).read(logId, span);
+  }
+}

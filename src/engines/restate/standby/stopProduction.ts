@@ -1,0 +1,171 @@
+import { attempt, DrError, PortError } from '../../../core/errors.ts';
+import { standstill, withheld } from '../../../core/restate/atPoint.ts';
+import { findExtent } from '../../../core/restate/history.ts';
+import { versionAbove } from '../../../core/restate/sets.ts';
+import { hasReached, type StandbyState } from '../../../core/restate/standby.ts';
+import { CHAINS, type Chains, EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
+import { setBackupDeps } from '../../backups.ts';
+import { type RestateConnection, restateDeps } from '../../connection.ts';
+import { archiveNow } from '../archive/archiveNow.ts';
+import { everyNodeHeard, releaseLeftBehind, resumeLogs } from '../backup/barrier.ts';
+import { readClusterTime } from '../client/clusterClock.ts';
+import { decodeChains, decodeEpoch } from '../format/decode.ts';
+import { encodeEpoch, patchChains } from '../format/encode.ts';
+import { patchRegister, rereadEpochs } from '../registers/patch.ts';
+import { openHistory } from './replicator.ts';
+import {
+  loadServices,
+  RETRYING,
+  readRegister,
+  requireDecoded,
+  requireState,
+  type StandbyContext,
+  saveServices,
+} from './state.ts';
+
+type LogEnds = ReadonlyMap<number, bigint>;
+
+/** Allows for a repository that is replicated to the standby's region. */
+const ARRIVING = { forMs: 30_000, everyMs: 100 };
+/** Production's follower normally archives the last records within this time. */
+const FOLLOWER_MS = 2_000;
+
+/**
+ * Ends production's logs for a switchover. They are first paused, as for a restore point. Only when the standby has
+ * read every record are the seals made permanent, in one write. A failure before that write resumes production.
+ */
+export async function stopProduction(
+  standby: StandbyContext,
+  production: RestateConnection,
+): Promise<{ at: number; logs: { logId: number; end: bigint }[] }> {
+  const { cluster, clock } = production;
+  const readChains = () => retry(clock, RETRYING, () => readRegister(cluster, CHAINS, decodeChains));
+  if (!isStopped(await readChains()))
+    try {
+      await assertNotFinal(standby);
+      const ends = await pause(production);
+      await awaitArchived(standby, production, await requireState(standby.deps.cluster), ends);
+      await assertNotFinal(standby);
+      await sealPermanently(production, ends);
+    } catch (error) {
+      // The reply to the last write may have been lost.
+      if (!isStopped(await readChains())) {
+        await resumeLogs(production);
+        standby.reporter.warn('The switchover was abandoned, and production is no longer paused.');
+        throw error;
+      }
+    }
+  const chains = await readChains();
+  const { defaultReplication: log = {} } = chains;
+  // The nodes learn of the permanent seals together with this change.
+  if (chains.isWithheld) await retry(clock, RETRYING, () => cluster.setReplication({ log }));
+  // A deployment is acknowledged before any partition logs it.
+  await saveServices(standby, await retry(clock, RETRYING, () => loadServices(cluster, '')));
+  const logs = [...(standstill(await readChains()) ?? [])].map(([logId, end]) => ({ logId, end }));
+  return { at: await readClusterTime(production), logs };
+}
+
+/**
+ * A leader that cannot append runs for election again, many times a second. A freeze alone keeps the controller's
+ * choice of leader, so that node also leaves the replica set, unless it is the only member.
+ */
+export async function stopElections(
+  production: RestateConnection,
+  partitionIds: readonly number[],
+): Promise<void> {
+  const { cluster, clock } = production;
+  const freeze = (id: number, key = `${EPOCH_PREFIX}${id}`) =>
+    patchRegister({ deps: restateDeps(production), clock }, key, (bytes, version) => {
+      const epoch = requireDecoded(key, decodeEpoch(id, bytes));
+      const others = epoch.replicaSet.filter((node) => node !== epoch.leader?.id);
+      const moved = others.length > 0 && {
+        replicaSet: others,
+        currentVersion: versionAbove(epoch.currentVersion, 0),
+      };
+      return encodeEpoch(
+        { ...epoch, ...moved, version, freeze: 'replaced by a standby' },
+        BigInt(clock.now()),
+        bytes,
+      );
+    });
+  await Promise.all(partitionIds.map((id) => freeze(id)));
+  await rereadEpochs(cluster);
+}
+
+async function assertNotFinal({ deps }: StandbyContext): Promise<void> {
+  if (!hasReached(await requireState(deps.cluster), 'final')) return;
+  throw new DrError('E_STANDBY', {
+    message:
+      'A failover has fixed the cut of the standby, so it cannot receive the later records of production.',
+  });
+}
+
+function isStopped({ logs }: Chains): boolean {
+  return [...logs.values()]
+    .map((segments) => segments.at(-1))
+    .every((last) => last?.kind === 'sealed' && last.permanent);
+}
+
+async function pause(production: RestateConnection): Promise<LogEnds> {
+  const { cluster, clock } = production;
+  await releaseLeftBehind(production);
+  const { logs, defaultReplication = {} } = await readRegister(cluster, CHAINS, decodeChains);
+  await cluster.setReplication({ log: withheld(defaultReplication) });
+  await everyNodeHeard(production);
+  const ends = await pollUntil(clock, { attempts: 5, everyMs: 100 }, async () => {
+    await Promise.all(
+      [...logs.keys()].map((logId) => attempt(() => cluster.seal({ logId, reason: 'switchover' }))),
+    );
+    return standstill(await readRegister(cluster, CHAINS, decodeChains));
+  });
+  if (ends !== undefined) return ends;
+  throw new DrError('E_NO_INSTANT', { message: 'Not every log of production could be paused.' });
+}
+
+/** Reads every record that the standby lacks, through the standby's own access to the repository. */
+async function awaitArchived(
+  standby: StandbyContext,
+  production: RestateConnection,
+  { source, cut }: StandbyState,
+  ends: LogEnds,
+): Promise<void> {
+  const tail = await openHistory(standby, source);
+  const hasArrived = async (): Promise<boolean> => {
+    await tail.poll();
+    return [...ends].every(([logId, end]) => findExtent(tail.history, logId)?.next === end);
+  };
+  if (!(await pollUntil(standby.clock, { ...ARRIVING, forMs: FOLLOWER_MS }, hasArrived))) {
+    const { backups, expected } = setBackupDeps(production);
+    const { history } = await archiveNow({ ...production, expected, repository: backups.repository });
+    if (history.number !== source.history || !(await pollUntil(standby.clock, ARRIVING, hasArrived)))
+      throw new DrError('E_STANDBY', {
+        message: 'The history that the standby follows does not reach the ends of production’s logs.',
+      });
+  }
+  const reads = cut.logs.map(async ({ logId, end }) => {
+    for await (const _ of tail.read(logId, { from: end, to: ends.get(logId) ?? end }));
+  });
+  await Promise.all(reads);
+}
+
+async function sealPermanently({ cluster }: RestateConnection, ends: LogEnds): Promise<void> {
+  const { bytes = new Uint8Array(), version = 0 } = (await cluster.registers.get(CHAINS)) ?? {};
+  const chains = requireDecoded(CHAINS, decodeChains(bytes));
+  const current = standstill(chains);
+  if ([...ends].every(([logId, end]) => current?.get(logId) === end)) {
+    const logs = [...chains.logs];
+    // `patchChains` keeps an existing marker as it is, so the markers are removed first.
+    const bare = patchChains(bytes, version, new Map(logs.map(([logId, all]) => [logId, all.slice(0, -1)])));
+    const sealed = logs.map(
+      ([logId, all]) =>
+        [logId, all.map((one) => (one.kind === 'sealed' ? { ...one, permanent: true } : one))] as const,
+    );
+    const value = { version: version + 1, bytes: patchChains(bare, version + 1, new Map(sealed)) };
+    if ((await cluster.registers.compareAndSet(CHAINS, version, value)).outcome === 'installed') return;
+  }
+  throw new PortError('conflict', {
+    subject: 'stop production',
+    message: 'its chains changed while it was paused',
+  });
+}

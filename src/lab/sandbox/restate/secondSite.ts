@@ -1,0 +1,41 @@
+import { mkdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { parse, stringify } from 'yaml';
+import { replaceFile } from '../../../system/files.ts';
+import { freePorts } from '../../../system/network.ts';
+import { paths, type Sandbox, saveSandbox } from '../layout.ts';
+import { nodeConfig, nodeConfigPath, restateSandboxConfig } from './members.ts';
+
+/**
+ * Lays out a sandbox of empty nodes for a standby of `production`, and starts none of them. It shares production's
+ * application and repository. `settings` replace parts of its configuration file.
+ */
+export async function createSecondSite(
+  production: Sandbox,
+  dir: string,
+  settings: object = {},
+): Promise<Sandbox> {
+  const { restate } = production.state;
+  if (restate === undefined) throw new Error(`${production.dir} is not a Restate sandbox`);
+  const names = ['b1', 'b2', 'b3'];
+  const ports = await freePorts(3 * names.length);
+  const take = (): number => ports.shift() ?? 0;
+  const site: Sandbox = {
+    dir,
+    state: {
+      ...production.state,
+      metaStore: { kind: 'builtin', members: [] },
+      logServers: names.map((id) => ({ id, port: take(), location: 'local/z2/r1' })),
+      restate: { ...restate, nodes: names.map((id) => ({ id, adminPort: take(), ingressPort: take() })) },
+    },
+  };
+  await mkdir(join(dir, 'nodes'), { recursive: true });
+  await saveSandbox(site);
+  for (const id of names) await replaceFile(nodeConfigPath(dir, id), nodeConfig(site, id));
+  const { cluster, repository } = parse(await readFile(paths.config(production.dir), 'utf8'));
+  await replaceFile(
+    paths.config(dir),
+    stringify({ ...parse(restateSandboxConfig(site)), cluster, repository, ...settings }),
+  );
+  return site;
+}

@@ -1,0 +1,264 @@
+import { z } from 'zod';
+import { positionSchema } from '../../core/codec/common.ts';
+import { nextCommand } from '../../core/commandLine.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { hasConsent } from '../../core/consent.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
+import { causeOf, DrError, isFailure } from '../../core/errors.ts';
+import { lossSchema } from '../../core/restate/standby.ts';
+import { findPromotionObstacles } from '../../core/restate/standbyHealth.ts';
+import { listOf } from '../../core/text.ts';
+import type { RestateConnection } from '../../engines/connection.ts';
+import { readClusterTime } from '../../engines/restate/client/clusterClock.ts';
+import { findTail } from '../../engines/restate/observe/tails.ts';
+import { observeStandby } from '../../engines/restate/standby/observe.ts';
+import {
+  activateServices,
+  electLeaders,
+  finishAtArchive,
+  finishAtEnds,
+  sealAtCut,
+} from '../../engines/restate/standby/promotion.ts';
+import { enterPhase, requireState } from '../../engines/restate/standby/state.ts';
+import { stopElections, stopProduction } from '../../engines/restate/standby/stopProduction.ts';
+import { nextByDecision, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import type { Draft } from '../../plans/plan.ts';
+import type { Journal } from '../../plans/runs/journal.ts';
+import { type Procedure, runProcedure, stepResult } from '../../plans/steps.ts';
+import type { Repository } from '../../repository/repository.ts';
+import { writeOrigin } from '../../repository/restate/bases/origins.ts';
+import { readPromotion, writePromotion } from '../../repository/restate/bases/promotions.ts';
+import { backUp, takeSnapshots, updateConfiguration } from '../restore/index.ts';
+import { openStandby, type Standby } from './context.ts';
+import { describeSign, findSwitchoverObstacles } from './plan.ts';
+import { checkProduction, findSignsOfLife } from './production.ts';
+import { type Promoted, type PromotePlan, promotedSchema } from './schema.ts';
+import { planText, promotedText, summarizeLoss } from './text.ts';
+
+interface Promoting extends Standby {
+  readonly plan: PromotePlan;
+  readonly journal: Journal;
+  readonly connectTo: (file: string) => Promise<RestateConnection>;
+}
+
+const CHECK_HOLDS_MS = 15_000;
+
+const endsSchema = z.object({
+  at: z.number(),
+  logs: z.array(z.object({ logId: z.number(), end: positionSchema })),
+});
+
+/**
+ * The logs are sealed at the final cut before anything can append to them. The deployments come before the elections,
+ * so that no leader fails an invocation for lack of its deployment. No step before `verify` copies state.
+ */
+function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> {
+  const [loss, ends, tails] = [
+    stepResult(lossSchema),
+    stepResult(endsSchema),
+    stepResult(promotedSchema.shape.partitions),
+  ];
+  const [isRecorded, configUpdated] = [stepResult(z.boolean()), stepResult(z.boolean())];
+  const { production, fingerprint } = plan;
+  const readsArchive = plan.loss?.archivedUntil !== undefined;
+  let checkedAt = -Infinity;
+  /** Catching up can take long, and a run may be resumed much later. Production may have returned by then. */
+  const check = async (input: Promoting): Promise<void> => {
+    if (input.clock.now() - checkedAt < CHECK_HOLDS_MS) return;
+    await assertPlanHolds(input, ends.optional !== undefined);
+    checkedAt = input.clock.now();
+  };
+  const checked =
+    <T>(run: (input: Promoting) => Promise<T>) =>
+    async (input: Promoting): Promise<T> => {
+      await check(input);
+      return await run(input);
+    };
+  return {
+    steps: [
+      {
+        name: 'look again',
+        describe: `Continue only if the standby is still ready${plan.archiveMarks ? ', and production shows no sign of life' : ''}.`,
+        isReadOnly: true,
+        run: check,
+      },
+      production !== undefined &&
+        ends.from({
+          name: 'stop production',
+          describe:
+            'Pause production. When the standby can read all its records, seal its logs PERMANENTLY. If the standby cannot, resume production.',
+          run: checked(async (input) => await stopProduction(input, await input.connectTo(production))),
+        }),
+      production !== undefined
+        ? {
+            name: 'adopt the ends',
+            describe: 'Stop following, and take the ends of production’s logs as the final cut.',
+            run: checked((input) => finishAtEnds(input, ends.value)),
+          }
+        : loss.from({
+            name: 'catch up',
+            describe: `Stop following${readsArchive ? ', and apply the rest of the archive up to its last proven cut' : ''}.`,
+            run: checked((input) => finishAtArchive(input, plan, readsArchive)),
+          }),
+      {
+        name: 'seal',
+        describe: 'Store any remaining records, and seal the logs of the standby at that cut.',
+        run: checked(sealAtCut),
+      },
+      isRecorded.from({
+        name: 'record the promotion',
+        describe:
+          'Link the new cluster to the earlier backups, which also stops the old follower. The run continues if the repository cannot be written.',
+        run: checked(recordPromotion),
+      }),
+      {
+        name: 'write deployments',
+        describe: 'Write the deployments, the subscriptions and the rules.',
+        run: checked((input) => activateServices(input, plan.plannedAt)),
+      },
+      {
+        name: 'elect leaders',
+        describe: 'Let the partitions elect leaders, which call the deployments.',
+        run: checked(electLeaders),
+      },
+      tails.from({
+        name: 'verify',
+        describe:
+          'Call every partition as a client does, until it answers. Clients can use the cluster from then on.',
+        run: (input: Promoting) => Promise.all(plan.logs.map((log) => findTail(input, log))),
+      }),
+      production !== undefined && {
+        name: 'stop the old elections',
+        describe:
+          'Freeze the elections of the old cluster, whose partitions would keep trying to get a leader.',
+        run: async (input) =>
+          await stopElections(
+            await input.connectTo(production),
+            ends.value.logs.map(({ logId }) => logId),
+          ),
+        onError: (error, { reporter }) =>
+          reporter.warn(`The old elections were not frozen: ${causeOf(error)} Stop the old nodes.`),
+      },
+      {
+        name: 'back up',
+        describe: 'Back up the registers of the new cluster.',
+        isNeeded: () => isRecorded.value,
+        run: (input) => backUp(input, fingerprint),
+      },
+      plan.takesSnapshots && {
+        name: 'take snapshots',
+        describe:
+          'Take a snapshot of every partition, because the new leaders may trim as far as production did.',
+        run: (input) =>
+          takeSnapshots(
+            input,
+            plan.logs.map(({ logId }) => ({ id: Number(logId) })),
+          ),
+        onError: (error, { reporter }) =>
+          reporter.warn(
+            `No new snapshots were taken: ${causeOf(error)} Run \`restatectl snapshots create\`.`,
+          ),
+      },
+      configUpdated.from({
+        name: 'update configuration',
+        describe:
+          'Mark the standby as promoted, and write its fingerprint into the configuration file of vlog-dr.',
+        run: async (input: Promoting) => {
+          await enterPhase(input, 'promoted');
+          return await updateConfiguration(input, fingerprint);
+        },
+      }),
+    ],
+    result: () => ({
+      ...omitUndefined({ loss: loss.optional }),
+      configUpdated: configUpdated.value,
+      isRecorded: isRecorded.value,
+      partitions: tails.value,
+    }),
+  };
+}
+
+async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): Promise<void> {
+  const { plan, deps, clock } = input;
+  const state = await requireState(deps.cluster);
+  // An unreachable repository is not waited for again.
+  const { backups: _, ...withoutRepository } = deps;
+  const [observation, life] = await Promise.all([
+    observeStandby({ clock, deps: plan.isRepositoryReadable ? deps : withoutRepository }, state),
+    plan.archiveMarks && findSignsOfLife(input, plan),
+  ]);
+  const { outdated, replacedBy = plan.replaces } = observation.archive;
+  const isAccepted = hasConsent(plan.given, 'accept-loss') && replacedBy === plan.replaces;
+  const problems = listOf(
+    state.fingerprint !== plan.fingerprint && 'The standby was seeded again after the plan was made.',
+    ...(life?.signs.map(describeSign) ?? []),
+    ...(plan.production === undefined || isProductionStopped
+      ? [!isAccepted && outdated, ...findPromotionObstacles(observation)]
+      : [
+          ...findSwitchoverObstacles(observation),
+          ...(await checkProduction(await input.connectTo(plan.production), plan.source)),
+        ]),
+  );
+  if (problems.length > 0)
+    throw new DrError('E_PLAN_OUT_OF_DATE', { message: problems.join(' '), hint: 'Plan again.' });
+}
+
+/** Returns whether the repository was written. Otherwise the new cluster's first base copies the documents there. */
+async function recordPromotion({ plan, deps, clock, backups, reporter }: Promoting): Promise<boolean> {
+  const { fingerprint, replaces } = plan;
+  const [{ cut }, now] = await Promise.all([requireState(deps.cluster), readClusterTime({ ...deps, clock })]);
+  let successor = fingerprint;
+  const record = async (repository: Repository): Promise<boolean> => {
+    try {
+      await writePromotion(repository, { fingerprint: replaces, successor, promotedAt: now });
+      successor = (await readPromotion(repository, replaces))?.successor ?? successor;
+      if (successor === fingerprint)
+        await writeOrigin(repository, {
+          fingerprint,
+          replaces,
+          source: { fingerprint: plan.source, at: cut.at },
+          restoredAt: now,
+        });
+      return true;
+    } catch (error) {
+      if (!isFailure(error)) throw error;
+      reporter.warn(`Cannot write to ${repository.url}: ${causeOf(error)} The promotion continues.`);
+      return false;
+    }
+  };
+  const isRecorded = plan.isRepositoryReadable && (await record(backups.repository));
+  if (successor !== fingerprint)
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `Another standby was promoted first, and is now cluster ${successor}. This one has no leaders.`,
+      hint: 'Use that cluster, and seed this standby again.',
+    });
+  if (!isRecorded && deps.partitionSnapshots !== undefined) await record(deps.partitionSnapshots);
+  return isRecorded;
+}
+
+export const promoteKind: PlanKind<PromotePlan> = {
+  steps: promoteSteps,
+  text: planText,
+  recap: ({ loss }) => [summarizeLoss(loss)],
+  // A command that can be pasted must not claim that a running production is fenced.
+  next: (plan, typed) =>
+    plan.decision === 'refuse' && hasConsent(plan.needs, 'production-fenced')
+      ? undefined
+      : nextByDecision(plan, typed),
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_STANDBY'),
+  apply: async (plan, { connection, journal, connectRestateTo: connectTo }) => {
+    const promoted = await runProcedure(promoteSteps(plan), {
+      ...openStandby(connection),
+      plan,
+      journal,
+      connectTo,
+    });
+    return {
+      results: promoted,
+      text: promotedText(plan, promoted, connection.config.file),
+      next: nextCommand('backup', '--follow', '--data'),
+      exit: promoted.partitions.every(({ writable }) => writable) ? EXIT.done : EXIT.attention,
+    };
+  },
+};

@@ -1,0 +1,194 @@
+import { attempt, causeOf, DrError, type Failure, isPortError } from '../../core/errors.ts';
+import {
+  judgeStandby,
+  type StandbyAlarm,
+  type StandbyObservation,
+} from '../../core/restate/standbyHealth.ts';
+import { runTask } from '../../engines/follow/loop.ts';
+import { rereadEpochs } from '../../engines/restate/registers/patch.ts';
+import { raiseEpochs } from '../../engines/restate/standby/epochs.ts';
+import { observeStandby } from '../../engines/restate/standby/observe.ts';
+import { Replicator } from '../../engines/restate/standby/replicator.ts';
+import { readState, type StoredState } from '../../engines/restate/standby/state.ts';
+import { trimStandby } from '../../engines/restate/standby/trim.ts';
+import { backOffMs } from '../../system/retry.ts';
+import type { Standby } from './context.ts';
+import type { StandbyEvent } from './schema.ts';
+import { beginSeeding, finishSeeding } from './seed.ts';
+
+export interface FollowerStatus {
+  /** The time of the last cut whose records are all stored on the standby. */
+  storedUntil?: number | undefined;
+  archivedUntil?: number | undefined;
+  observation?: StandbyObservation | undefined;
+  records: number;
+  failures: number;
+  isPromoted: boolean;
+  readonly alarms: Map<StandbyAlarm['kind'], StandbyAlarm>;
+}
+
+const POLL_MS = 250;
+const CHECK_MS = 10_000;
+const BACK_OFF = { firstMs: 250, mostMs: 5_000 };
+/** A shorter series of failures, such as the restart of a node causes, raises no alarm. */
+const FAILURES_BEFORE_ALARM = 6;
+const OF_OTHER_TASKS: readonly StandbyAlarm['kind'][] = ['standbyFailing', 'trimFailing'];
+
+/** Seeds, feeds, checks and trims a standby. All of its state is in the standby, so it can be killed at any time. */
+export class StandbyFollower {
+  readonly status: FollowerStatus = { records: 0, failures: 0, isPromoted: false, alarms: new Map() };
+  readonly #standby: Standby;
+  readonly #emit: (event: StandbyEvent) => void;
+  readonly #ended = new AbortController();
+  #replicator: Replicator | undefined;
+  /** The fingerprint of the standby that was last announced. */
+  #announced: string | undefined;
+
+  constructor(standby: Standby, emit: (event: StandbyEvent) => void) {
+    this.#standby = standby;
+    this.#emit = emit;
+  }
+
+  async run(stop: AbortSignal, trimEveryMs: number): Promise<void> {
+    const { clock } = this.#standby;
+    const signal = AbortSignal.any([stop, this.#ended.signal]);
+    await Promise.all([
+      runTask(clock, signal, {
+        round: () => this.#feed(),
+        failed: (error, count) => this.#feedFailed(error, count),
+      }),
+      runTask(clock, signal, {
+        round: () => this.#check(),
+        failed: (error, count) => {
+          this.status.observation = undefined;
+          if (count > 1) this.#raise('standbyDegraded', `The standby cannot be checked: ${causeOf(error)}`);
+          return CHECK_MS;
+        },
+      }),
+      runTask(clock, signal, {
+        round: async () => ((await this.#trim(signal)) ? trimEveryMs : POLL_MS),
+        failed: (error, count) => {
+          if (count >= FAILURES_BEFORE_ALARM)
+            this.#raise('trimFailing', `The logs cannot be trimmed: ${causeOf(error)}`);
+          return backOffMs({ firstMs: CHECK_MS, mostMs: trimEveryMs }, count - 1);
+        },
+      }),
+    ]).finally(() => this.#ended.abort());
+  }
+
+  async #feed(): Promise<number> {
+    const replicator = this.#replicator ?? (await this.#attach());
+    if (replicator === undefined) return BACK_OFF.mostMs / 5;
+    const tail = await replicator.openTail();
+    await tail.poll();
+    const { records, hasMore } = await replicator.advance();
+    this.status.records += records;
+    this.status.storedUntil = replicator.state.cut.at;
+    this.status.archivedUntil = tail.history.completeUntil;
+    if (hasMore) return 0;
+    const { obstacles } = await replicator.openFinder();
+    if (obstacles.length === 0) {
+      this.#clear('standbyFailing');
+      return POLL_MS;
+    }
+    this.#raise('standbyFailing', `The standby cannot get past a record. ${obstacles.join(' ')}`);
+    // Production's follower may replace the damaged object, so the history is loaded again.
+    this.#replicator = undefined;
+    return CHECK_MS;
+  }
+
+  #feedFailed(error: Failure, count: number): number {
+    // A mistake in the setup ends the command. Once the standby has worked, every failure is retried.
+    const isMistake =
+      error instanceof DrError ? error.code !== 'E_UNREACHABLE' : isPortError(error, 'denied');
+    if (isMistake && this.#announced === undefined) throw error;
+    this.#replicator = undefined;
+    this.status.failures += 1;
+    const hint = error instanceof DrError ? ` ${error.hint}` : '';
+    if (count >= FAILURES_BEFORE_ALARM)
+      this.#raise('standbyFailing', `The standby is not being fed: ${causeOf(error)}${hint}`);
+    return backOffMs(BACK_OFF, count - 1);
+  }
+
+  /** Returns `undefined` once a promotion has begun. */
+  async #attach(): Promise<Replicator | undefined> {
+    let state = await this.#readOrSeed();
+    if (state.phase === 'seeding') state = await finishSeeding(this.#standby, state);
+    this.status.isPromoted = state.phase === 'promoted';
+    if (this.status.isPromoted) this.#ended.abort();
+    if (state.phase !== 'following') return undefined;
+    const { fingerprint, source, cut } = state;
+    if (this.#announced !== fingerprint)
+      this.#emit({ event: 'following', fingerprint, source: source.fingerprint, at: cut.at });
+    this.#announced = fingerprint;
+    const replicator = new Replicator(this.#standby, state);
+    await replicator.feed();
+    this.status.storedUntil = cut.at;
+    this.#replicator = replicator;
+    return replicator;
+  }
+
+  /** Empty nodes have no metadata store, and neither has a standby that is restarting. Only the former are seeded. */
+  async #readOrSeed(): Promise<StoredState> {
+    const { cluster } = this.#standby.deps;
+    const state = await attempt(() => readState(cluster));
+    if (isPortError(state)) {
+      const nodes = await cluster.observe();
+      const stores = nodes.map(({ answer }) =>
+        answer.kind === 'answered' ? answer.ident.metadataServer : 'silent',
+      );
+      const isWaiting =
+        stores.includes('AWAITING_PROVISIONING') &&
+        !stores.some((one) => one === 'MEMBER' || one === 'STARTING_UP');
+      if (!isWaiting && this.#standby.config.metaStore.kind !== 'object-store') throw state;
+    } else if (state !== undefined) return state;
+    this.status.storedUntil = undefined;
+    return await beginSeeding(this.#standby);
+  }
+
+  async #check(): Promise<number> {
+    if (this.#announced === undefined) return POLL_MS;
+    const { cluster } = this.#standby.deps;
+    const state = await readState(cluster).catch((error: unknown) => {
+      this.#replicator = undefined;
+      throw error;
+    });
+    // While the archive does not grow, the feeder writes nothing, and would not notice a promotion or emptied nodes.
+    if (state?.phase !== 'following' || state.fingerprint !== this.#announced) this.#replicator = undefined;
+    if (state === undefined) return CHECK_MS;
+    const observation = await observeStandby(this.#standby, state);
+    const earlier = this.status.observation ? judgeStandby(this.status.observation) : [];
+    const found = judgeStandby(observation);
+    this.status.observation = observation;
+    // Starting partitions and a running promotion pass by themselves, so an alarm needs two checks in a row.
+    for (const { kind, message } of found)
+      if (kind === 'seedAgain' || earlier.some((one) => one.kind === kind)) this.#raise(kind, message);
+    for (const kind of this.status.alarms.keys())
+      if (!OF_OTHER_TASKS.includes(kind) && !found.some((one) => one.kind === kind)) this.#clear(kind);
+    if (state.phase === 'following' && (await raiseEpochs(this.#standby, { unfreezes: false })))
+      await rereadEpochs(cluster);
+    return CHECK_MS;
+  }
+
+  /** Returns false if the standby is not being fed. */
+  async #trim(signal: AbortSignal): Promise<boolean> {
+    const destination = this.#standby.deps.partitionSnapshots;
+    if (destination === undefined) return true;
+    if (this.#replicator === undefined) return false;
+    const snapshots = await trimStandby(this.#standby, this.#replicator.state, destination, signal);
+    this.#clear('trimFailing');
+    if (!signal.aborted) this.#emit({ event: 'trimmed', snapshots });
+    return true;
+  }
+
+  #raise(kind: StandbyAlarm['kind'], message: string): void {
+    if (!this.status.alarms.has(kind)) this.#emit({ event: 'alarm', kind, message });
+    this.status.alarms.set(kind, { kind, message });
+  }
+
+  #clear(kind: StandbyAlarm['kind']): void {
+    const alarm = this.status.alarms.get(kind);
+    this.status.alarms.delete(kind);
+    if (alarm !== undefined) this.#emit({ event: 'cleared', ...alarm });
+  }
+}

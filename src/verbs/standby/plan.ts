@@ -1,0 +1,150 @@
+import { planConsents, type Risk } from '../../core/consent.ts';
+import { logId } from '../../core/ids.ts';
+import type { ClusterSign } from '../../core/restate/clusterSigns.ts';
+import {
+  BEHIND_MS,
+  findPromotionObstacles,
+  judgeStandby,
+  type StandbyObservation,
+} from '../../core/restate/standbyHealth.ts';
+import { durationText, listOf } from '../../core/text.ts';
+import type { Preview } from '../../engines/restate/standby/observe.ts';
+import type { Draft } from '../../plans/plan.ts';
+import { unsignedAssumption } from '../../plans/text.ts';
+import type { PromotePlan } from './schema.ts';
+
+export interface Evidence extends Pick<PromotePlan, 'cluster' | 'plannedAt' | 'takesSnapshots'> {
+  readonly observation: StandbyObservation;
+  readonly preview: Preview;
+  readonly isSigned: boolean;
+}
+
+interface FailoverRequest {
+  /** Absent if the repository is unreadable, or if the operator's consent made the search unnecessary. */
+  readonly life:
+    | { readonly signs: readonly ClusterSign[]; readonly marks: Readonly<Record<string, string>> }
+    | undefined;
+  readonly isFenced: boolean;
+  readonly acceptsLoss: boolean;
+}
+
+const REACHES_DEPLOYMENTS =
+  'The nodes of the standby can reach the listed deployments, and the Kafka clusters of any subscriptions.';
+
+/** Plans the promotion of a standby whose production is lost. Pure. */
+export function draftFailover(
+  evidence: Evidence,
+  { life, isFenced, acceptsLoss }: FailoverRequest,
+): Draft<PromotePlan> {
+  const { observation, preview } = evidence;
+  const { failure, outdated } = observation.archive;
+  const obstacles = findPromotionObstacles(observation);
+  const { at, archivedUntil = at } = preview.loss;
+  const shortfalls = listOf(
+    failure !== undefined && `The repository cannot be read: ${failure}`,
+    outdated,
+    ...preview.obstacles,
+    archivedUntil - at > BEHIND_MS &&
+      `The last proven cut is ${durationText(archivedUntil - at)} before the end of the archive.`,
+  );
+  const { needs, given } = planConsents<Risk>(
+    [
+      life?.signs.length !== 0 && { kind: 'production-fenced' },
+      shortfalls.length > 0 && { kind: 'accept-loss', subject: 'cluster' },
+    ],
+    ({ kind }) => (kind === 'production-fenced' ? isFenced : acceptsLoss),
+  );
+  return complete(evidence, obstacles.length > 0 || needs.length > given.length, {
+    command: 'standby promote',
+    loss: preview.loss,
+    ...(life && { archiveMarks: life.marks }),
+    needs: obstacles.length > 0 ? given : needs,
+    given,
+    problems: listOf(
+      ...obstacles,
+      ...(life?.signs.map(describeSign) ?? []),
+      ...shortfalls,
+      shortfalls.length > 0 &&
+        'The repository may hold later work than the standby can apply. A restore may recover that work.',
+      life === undefined && !isFenced && 'It is unknown whether production is still running.',
+    ),
+    assumptions: [
+      isFenced
+        ? 'Production is fenced: it cannot reach its clients, its deployments or Kafka. This was not checked.'
+        : 'Production no longer runs. A cluster that is unreachable and has no follower shows no sign of life.',
+    ],
+  });
+}
+
+/** Plans a switchover. `problems` are the reasons why production cannot be paused. Pure. */
+export function draftSwitchover(
+  evidence: Evidence,
+  production: { readonly file: string; readonly problems: readonly string[] },
+): Draft<PromotePlan> {
+  const problems = [
+    ...production.problems,
+    ...findSwitchoverObstacles(evidence.observation),
+    ...evidence.preview.obstacles,
+  ];
+  return complete(evidence, problems.length > 0, {
+    command: 'standby switchover',
+    production: production.file,
+    needs: [],
+    given: [],
+    problems,
+    assumptions: [
+      'Clients repeat the calls that were not answered during the pause, at the address of the new cluster.',
+    ],
+  });
+}
+
+/** A switchover cannot be undone and is not urgent, so it needs a standby without any problem of its own. */
+export function findSwitchoverObstacles(observation: StandbyObservation): string[] {
+  const alarms = judgeStandby(observation).filter(
+    ({ kind }) => kind !== 'productionSilent' && kind !== 'promotionUnfinished',
+  );
+  return alarms.length > 0 ? alarms.map(({ message }) => message) : findPromotionObstacles(observation);
+}
+
+export function describeSign({ fingerprint, sign, address }: ClusterSign): string {
+  const evidence = {
+    answers: `is still running: a node answers at ${address}`,
+    archive: 'is still running: a follower keeps extending its archive',
+    rejects: `may still be running: a server at ${address} rejects our credentials or fails the TLS handshake`,
+  }[sign];
+  return `Cluster ${fingerprint} ${evidence}. Both clusters would call the same deployments. Stop its nodes, or make a switchover, which loses nothing.`;
+}
+
+type Particulars = Pick<
+  PromotePlan,
+  'command' | 'production' | 'loss' | 'archiveMarks' | 'needs' | 'given' | 'problems' | 'assumptions'
+>;
+
+function complete(
+  { observation, preview, isSigned, ...head }: Evidence,
+  isRefused: boolean,
+  particulars: Particulars,
+): Draft<PromotePlan> {
+  const { state, archive } = observation;
+  return {
+    schemaVersion: 1,
+    kind: 'promote-standby',
+    ...head,
+    ...particulars,
+    fingerprint: state.fingerprint,
+    source: state.source.fingerprint,
+    replaces: archive.replacedBy ?? state.source.fingerprint,
+    logs: preview.cut.logs.map((log) => ({ logId: logId(String(log.logId)), end: log.end })),
+    services: preview.services,
+    isRepositoryReadable: archive.failure === undefined,
+    decision: isRefused ? 'refuse' : 'apply',
+    assumptions: [...particulars.assumptions, REACHES_DEPLOYMENTS, ...unsignedAssumption({ isSigned })],
+    ...(state.phase === 'promoted' && {
+      decision: 'nothing to do',
+      needs: [],
+      given: [],
+      problems: [],
+      assumptions: [],
+    }),
+  };
+}

@@ -1,0 +1,53 @@
+import type { Command } from '../../cli/app.ts';
+import { usageError } from '../../cli/options.ts';
+import { observeStandby, previewPromotion } from '../../engines/restate/standby/observe.ts';
+import { requireState } from '../../engines/restate/standby/state.ts';
+import { finishPlan, type PlanApp } from '../../plans/flow.ts';
+import { completePlan } from '../../plans/steps.ts';
+import { promoteKind as kind } from './apply.ts';
+import { openStandby, type Standby } from './context.ts';
+import { draftFailover, draftSwitchover, type Evidence } from './plan.ts';
+import { checkProduction, findSignsOfLife } from './production.ts';
+
+export const promoteCommand: Command<PlanApp, 'standby promote'> = async (app, _, options) => {
+  const accepted = options.texts('acceptLoss');
+  if (accepted.some((value) => value !== 'cluster'))
+    throw usageError('The loss is accepted as a whole: use `--accept-loss cluster`.');
+  const connection = await app.connectAny();
+  const standby = openStandby(connection);
+  const evidence = await collectEvidence(standby);
+  const { state, archive } = evidence.observation;
+  const isFenced = options.flag('productionFenced');
+  const searches = !isFenced && archive.failure === undefined && state.phase !== 'promoted';
+  if (searches) app.reporter.note('Looking for signs that production is still running.');
+  const life = searches
+    ? await findSignsOfLife(standby, { ...state, source: state.source.fingerprint })
+    : undefined;
+  const draft = draftFailover(evidence, { life, isFenced, acceptsLoss: accepted.length > 0 });
+  return await finishPlan(app, connection, { plan: completePlan(draft, kind.steps), kind }, options);
+};
+
+export const switchoverCommand: Command<PlanApp, 'standby switchover'> = async (app, _, options) => {
+  const file = app.absolute(options.required('production'));
+  const connection = await app.connectAny();
+  const evidence = await collectEvidence(openStandby(connection));
+  const problems = await checkProduction(
+    await app.connectRestateTo(file),
+    evidence.observation.state.source.fingerprint,
+  );
+  const draft = draftSwitchover(evidence, { file, problems });
+  return await finishPlan(app, connection, { plan: completePlan(draft, kind.steps), kind }, options);
+};
+
+async function collectEvidence(standby: Standby): Promise<Evidence> {
+  const { deps, configured, backups, clock } = standby;
+  const observation = await observeStandby(standby, await requireState(deps.cluster));
+  return {
+    observation,
+    preview: await previewPromotion(standby, observation),
+    cluster: { id: String(configured), name: deps.name },
+    plannedAt: Math.floor(clock.now() / 1_000),
+    takesSnapshots: deps.partitionSnapshots !== undefined,
+    isSigned: backups.repository.signed !== undefined,
+  };
+}

@@ -1,0 +1,78 @@
+import { z } from 'zod';
+import { type Frozen, logIdSchema, positionSchema } from '../../core/codec/common.ts';
+import { servicesSchema } from '../../core/restate/services.ts';
+import { fingerprintSchema, lossSchema, PHASES } from '../../core/restate/standby.ts';
+import { standbyAlarmSchema, standbyPartitionSchema } from '../../core/restate/standbyHealth.ts';
+import { plannedResult, restateHead } from '../../plans/plan.ts';
+import { restateLogResultSchema } from '../rebuild-metastore/restate/schema.ts';
+
+export const promotePlanSchema = z.strictObject({
+  ...restateHead,
+  kind: z.literal('promote-standby'),
+  command: z.enum(['standby promote', 'standby switchover']),
+  /** The standby's own fingerprint, which it keeps. */
+  fingerprint: fingerprintSchema,
+  /** The cluster whose records the standby has. */
+  source: fingerprintSchema,
+  /** The cluster that is production now. It differs from `source` if the standby is out of date. */
+  replaces: fingerprintSchema,
+  /** Only in a switchover: the configuration file of production. */
+  production: z.string().exactOptional(),
+  /** The most that is lost. A switchover has none. */
+  loss: lossSchema.exactOptional(),
+  /** The promoted logs have at least the records before these ends. */
+  logs: z.array(z.strictObject({ logId: logIdSchema, end: positionSchema })),
+  services: servicesSchema,
+  /** See the plan of `restore`. Absent if the plan did not look for signs of life. */
+  archiveMarks: z.record(z.string(), z.string()).exactOptional(),
+  isRepositoryReadable: z.boolean(),
+  takesSnapshots: z.boolean(),
+  /** The time of planning, in seconds. */
+  plannedAt: z.number().int().min(0),
+});
+export type PromotePlan = Frozen<z.infer<typeof promotePlanSchema>>;
+
+export const promotedSchema = z.object({
+  /** The actual loss, which replaces that of the plan. */
+  loss: lossSchema.exactOptional(),
+  configUpdated: z.boolean(),
+  /** Whether the repository records the promotion. Otherwise the old cluster's follower cannot notice it yet. */
+  isRecorded: z.boolean(),
+  partitions: z.array(
+    restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),
+  ),
+});
+export type Promoted = Frozen<z.infer<typeof promotedSchema>>;
+
+export const promoteResultSchema = plannedResult(promotePlanSchema.shape, promotedSchema.shape);
+
+export const standbyStatusSchema = z.object({
+  phase: z.enum(PHASES),
+  fingerprint: fingerprintSchema,
+  source: fingerprintSchema,
+  /** The standby's cut has everything that production committed before this time. */
+  at: z.number(),
+  /** The age of that cut. It and `loss` are `null` after a promotion. */
+  lagMs: z.number().nullable(),
+  loss: lossSchema.nullable(),
+  nodes: z.array(z.object({ name: z.string(), isReachable: z.boolean() })),
+  partitions: z.array(standbyPartitionSchema),
+  alarms: z.array(standbyAlarmSchema),
+});
+export type StandbyStatus = Frozen<z.infer<typeof standbyStatusSchema>>;
+
+/** The events that `standby follow` prints, one document per line. */
+export const standbyEventSchema = z.discriminatedUnion('event', [
+  z.object({ event: z.literal('started'), repository: z.string(), metrics: z.string().nullable() }),
+  z.object({
+    event: z.literal('following'),
+    fingerprint: fingerprintSchema,
+    source: fingerprintSchema,
+    at: z.number(),
+  }),
+  z.object({ event: z.literal('trimmed'), snapshots: z.number() }),
+  standbyAlarmSchema.extend({ event: z.literal('alarm') }),
+  standbyAlarmSchema.extend({ event: z.literal('cleared') }),
+  z.object({ event: z.literal('ended'), isPromoted: z.boolean(), alarms: z.array(standbyAlarmSchema) }),
+]);
+export type StandbyEvent = Frozen<z.infer<typeof standbyEventSchema>>;

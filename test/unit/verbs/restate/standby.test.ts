@@ -1,0 +1,133 @@
+import { expect, test } from 'vitest';
+import { toJson } from '../../../../src/core/codec/common.ts';
+import { judgeStandby, type StandbyObservation } from '../../../../src/core/restate/standbyHealth.ts';
+import { CHAINS } from '../../../../src/core/restate/values.ts';
+import { observeArchive } from '../../../../src/engines/restate/standby/observe.ts';
+import { stopProduction } from '../../../../src/engines/restate/standby/stopProduction.ts';
+import { writePromotion } from '../../../../src/repository/restate/bases/promotions.ts';
+import { silentReporter } from '../../../../src/system/ports.ts';
+import { listStandbyMetrics } from '../../../../src/verbs/standby/metrics.ts';
+import { draftFailover, draftSwitchover } from '../../../../src/verbs/standby/plan.ts';
+import { realClock } from '../../../support/realClock.ts';
+import { clusterRegisters } from '../../../support/restate/lostCluster.ts';
+import { SampleArchive } from '../../../support/restate/sampleArchive.ts';
+
+const outbox = { enqueued: -1, received: -1, alsoReceived: [] };
+const cut = { at: 100_000, newestAt: 100_000, logs: [0, 1].map((logId) => ({ logId, end: 20n, outbox })) };
+const source = { fingerprint: '7', history: 1, base: { id: '0'.repeat(26), at: 0 } };
+const state = { schemaVersion: 1, phase: 'following', fingerprint: '8', source, cut } as const;
+const partition = { id: 0, end: 20n, replicas: 2, unapplied: 0, isWritable: true, hasDiverged: false };
+const HEALTHY: StandbyObservation = {
+  state,
+  now: 101_000,
+  nodes: [{ name: 'b1', isReachable: true }],
+  partitions: [partition],
+  archive: { until: 100_500 },
+};
+const NO_CONSENT = { life: { signs: [], marks: {} }, isFenced: false, acceptsLoss: false };
+const PRODUCTION = { file: 'production.yaml', problems: [] };
+
+function toEvidence(changes: Partial<StandbyObservation>, obstacles: string[] = []) {
+  const loss = { at: cut.at, newestAt: cut.at, records: 0, calls: [], setBack: 0 };
+  const preview = { cut, loss, services: { removed: [] }, obstacles };
+  return {
+    observation: { ...HEALTHY, ...changes },
+    preview,
+    cluster: { id: '7', name: 'lab' },
+    plannedAt: 1,
+    takesSnapshots: true,
+    isSigned: true,
+  };
+}
+
+test.each([
+  [[], {}],
+  [['productionSilent'], { now: 200_000 }],
+  [['standbyBehind'], { now: 200_000, archive: { until: 200_000 } }],
+  [['repositoryFailing'], { now: 200_000, archive: { failure: 'Timeout.' } }],
+  [['standbyDegraded'], { partitions: [{ ...partition, replicas: null }] }],
+  [['seedAgain'], { partitions: [{ ...partition, hasDiverged: true }] }],
+])('reports exactly the alarms %j', (kinds, changes) => {
+  expect(judgeStandby({ ...HEALTHY, ...changes }).map(({ kind }) => kind)).toEqual(kinds);
+});
+
+test.each(['answers', 'archive', 'rejects', 'unknown'] as const)(
+  'the sign of life "%s" requires the fence',
+  (sign) => {
+    const request = {
+      ...NO_CONSENT,
+      life: sign === 'unknown' ? undefined : { signs: [{ fingerprint: '7', sign }], marks: {} },
+    };
+    expect(draftFailover(toEvidence({}), { ...request, acceptsLoss: true })).toMatchObject({
+      decision: 'refuse',
+      needs: ['--production-fenced'],
+    });
+    expect(draftFailover(toEvidence({}), { ...request, isFenced: true }).decision).toBe('apply');
+  },
+);
+
+test('a standby that cannot reach the end of the repository needs a consent, and allows no switchover', () => {
+  for (const evidence of [
+    toEvidence({ archive: { outdated: 'New history.' } }),
+    toEvidence({}, ['Damage.']),
+  ]) {
+    expect(draftFailover(evidence, NO_CONSENT)).toMatchObject({
+      decision: 'refuse',
+      needs: ['--accept-loss cluster'],
+    });
+    expect(draftSwitchover(evidence, PRODUCTION).decision).toBe('refuse');
+  }
+});
+
+test.each([{ hasDiverged: true }, { isWritable: false }, { replicas: 0 }])(
+  'no consent promotes a partition with %j',
+  (change) => {
+    const evidence = toEvidence({ partitions: [{ ...partition, ...change }] });
+    expect(draftFailover(evidence, { life: undefined, isFenced: true, acceptsLoss: true }).decision).toBe(
+      'refuse',
+    );
+    expect(draftSwitchover(evidence, PRODUCTION).decision).toBe('refuse');
+  },
+);
+
+test('a standby is out of date after a prune, a new history, and the promotion of another standby', async () => {
+  const sample = await SampleArchive.filled();
+  const observe = () => observeArchive(sample.sets(), state);
+  expect(await observe()).toEqual({ until: 101 });
+  await sample.prune(80);
+  expect((await observe()).outdated).toContain('expired');
+  await sample.addHistory(2, 200, 11n);
+  expect((await observe()).outdated).toContain('history 2');
+  for (const successor of ['9', '8'])
+    await writePromotion(sample.repository, { fingerprint: '7', successor, promotedAt: 1 });
+  expect((await observe()).replacedBy).toBe('9');
+});
+
+test('the lag is absent before the first cut, and grows while nothing is stored', () => {
+  const read = (status: object, name: string) =>
+    listStandbyMetrics(
+      { records: 0, failures: 0, isPromoted: false, alarms: new Map(), ...status },
+      61_000,
+    ).find((one) => one.name === `vlog_dr_standby_${name}`)?.samples[0]?.value;
+  expect([read({}, 'lag_seconds'), read({ storedUntil: 1_000 }, 'lag_seconds')]).toEqual([undefined, 60]);
+  expect([
+    read({ storedUntil: 1 }, 'ready'),
+    read({ storedUntil: 1, observation: HEALTHY }, 'ready'),
+  ]).toEqual([0, 1]);
+});
+
+test('a cut that is far before the end of the archive needs a consent', () => {
+  const evidence = toEvidence({});
+  Object.assign(evidence.preview.loss, { archivedUntil: cut.at + 60_000 });
+  expect(draftFailover(evidence, NO_CONSENT).needs).toEqual(['--accept-loss cluster']);
+});
+
+test('a switchover does not pause production if a failover has already fixed the cut', async () => {
+  const holding = (bytes: Uint8Array) => ({ registers: { get: async () => ({ version: 1, bytes }) } });
+  const standby = {
+    deps: { cluster: holding(Buffer.from(toJson({ ...state, phase: 'final' }))) },
+    reporter: silentReporter,
+  };
+  const production = { cluster: holding(clusterRegisters(7n).get(CHAINS).bytes), clock: realClock };
+  await expect(stopProduction(standby, production)).rejects.toMatchObject({ code: 'E_STANDBY' });
+});
