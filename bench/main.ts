@@ -23,6 +23,7 @@ import { restateArchive } from './restateArchive.ts';
 import { restateAssess } from './restateAssess.ts';
 import { restateLink } from './restateLink.ts';
 import { restateRestore } from './restateRestore.ts';
+import { restateStandby } from './restateStandby.ts';
 import { restorePoint } from './restorePoint.ts';
 import { rto } from './rto.ts';
 import { seal } from './seal.ts';
@@ -56,6 +57,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   dataBackup,
   dataRestore,
   restateRestore,
+  restateStandby,
   signing,
   restateArchive,
   restateLink,

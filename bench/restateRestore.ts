@@ -220,7 +220,7 @@ function describeRound({ restore, answeredMs, downloadMs, startMs }: Round): str
 }
 
 /** Nodes inherit these settings from the environment. Returns a function that removes them. */
-function configureNodes({ endpoint, region }: S3Peer, destination: string): () => Promise<void> {
+export function configureNodes({ endpoint, region }: S3Peer, destination: string): () => Promise<void> {
   const settings = {
     RESTATE_WORKER__SNAPSHOTS__DESTINATION: destination,
     RESTATE_WORKER__SNAPSHOTS__AWS_REGION: region,
@@ -237,7 +237,7 @@ function configureNodes({ endpoint, region }: S3Peer, destination: string): () =
   };
 }
 
-async function post(url: string, body?: string | Buffer, signal?: AbortSignal): Promise<unknown> {
+export async function post(url: string, body?: string | Buffer, signal?: AbortSignal): Promise<unknown> {
   const response = await request(url, {
     method: 'POST',
     headers: {

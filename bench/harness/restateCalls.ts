@@ -4,13 +4,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const CLIENTS = 32;
 const COUNTERS = 997;
 
-/** Calls the counters of a Restate sandbox through all ingresses. */
+type DescribeCall = (count: number) => { readonly path: string; readonly body?: string };
+
+/** Calls a Restate sandbox through all ingresses, by default its counters. */
 export class RestateCalls {
   readonly #origins: readonly string[];
   readonly #agent = new Agent({ keepAlive: true });
+  readonly #describe: DescribeCall;
   #count = 0;
 
-  constructor(origins: readonly string[]) {
+  constructor(
+    origins: readonly string[],
+    describe: DescribeCall = (count) => ({ path: `/counter/c${count % COUNTERS}/add` }),
+  ) {
+    this.#describe = describe;
     this.#origins = origins;
   }
 
@@ -63,12 +70,10 @@ export class RestateCalls {
     await Promise.all(Array.from({ length: CLIENTS }, client));
   }
 
-  #call(body?: string): Promise<void> {
+  #call(given?: string): Promise<void> {
     this.#count += 1;
-    const url = new URL(
-      `/counter/c${this.#count % COUNTERS}/add`,
-      this.#origins[this.#count % this.#origins.length],
-    );
+    const { path, body = given } = this.#describe(this.#count);
+    const url = new URL(path, this.#origins[this.#count % this.#origins.length]);
     const headers = body === undefined ? {} : { 'content-type': 'application/json' };
     return new Promise((resolve, reject) => {
       const sent = request(url, { method: 'POST', agent: this.#agent, headers }, (response) => {

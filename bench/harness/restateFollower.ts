@@ -10,27 +10,54 @@ const CATCH_UP_MS = 300_000;
 /** This is not a divisor of the follower's own interval, so the samples fall on all phases of its rounds. */
 const SAMPLE_MS = 67;
 
-/** A running `backup --follow --data`. */
+/** The command of each follower, and the metrics that show when it has caught up. */
+const KINDS = {
+  backup: { command: ['backup', '--follow', '--data'], ready: { backed_up: 1 }, lag: 'archive_lag_seconds' },
+  standby: {
+    command: ['standby', 'follow'],
+    ready: { standby_ready: 1, standby_unapplied_records: 0 },
+    lag: 'standby_lag_seconds',
+  },
+};
+
+/** A running `backup --follow --data` or `standby follow`. */
 export class RestateFollower {
   readonly #child: ChildProcess;
   readonly #metrics: string;
+  readonly #lag: string;
+  readonly #closed: Promise<unknown>;
 
-  private constructor(child: ChildProcess, metrics: string) {
+  private constructor(child: ChildProcess, metrics: string, lag: string) {
+    this.#lag = lag;
+    this.#closed = once(child, 'close');
     this.#child = child;
     this.#metrics = metrics;
   }
 
   /** Resolves when the follower has a base and has caught up with the logs. */
-  static async start({ defer }: Setting, config: string): Promise<RestateFollower> {
-    const args = [BIN, 'backup', '--follow', '--data', '--json', '--metrics-port', '0', '--config', config];
+  static async start(
+    { defer }: Setting,
+    config: string,
+    kind: keyof typeof KINDS = 'backup',
+  ): Promise<RestateFollower> {
+    const { command, ready, lag } = KINDS[kind];
+    const args = [BIN, ...command, '--json', '--metrics-port', '0', '--config', config];
     // Linux divides the CPU between sessions first. Like each node, the follower gets a session of its own.
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], detached: true });
     defer(async () => child.kill('SIGKILL'));
-    const [line] = await once(createInterface(child.stdout), 'line');
+    const lines = createInterface(child.stdout);
+    // A standby takes its first snapshots right after seeding, which is not part of its steady state.
+    let isSettled = kind === 'backup';
+    lines.on('line', (text) => {
+      isSettled ||= JSON.parse(text).event === 'trimmed';
+    });
+    const [line] = await once(lines, 'line');
     const { metrics } = JSON.parse(line as string) as Extract<FollowEvent, { event: 'started' }>;
-    const follower = new RestateFollower(child, metrics ?? '');
+    const follower = new RestateFollower(child, metrics ?? '', lag);
     const deadline = performance.now() + CATCH_UP_MS;
-    while ((await follower.#read('backed_up')) !== 1 || (await follower.#read('archive_lag_seconds')) > 1) {
+    const check = () =>
+      Promise.all(Object.entries(ready).map(async ([name, value]) => (await follower.#read(name)) === value));
+    while ((await check()).includes(false) || !isSettled || (await follower.#read(lag)) > 1) {
       if (performance.now() > deadline) throw new Error('the follower did not catch up');
       await sleep(250);
     }
@@ -48,7 +75,7 @@ export class RestateFollower {
   async sampleLag(forMs: number): Promise<number[]> {
     const samples = Array.from({ length: Math.floor(forMs / SAMPLE_MS) }, async (_, index) => {
       await sleep(index * SAMPLE_MS);
-      return 1_000 * (await this.#read('archive_lag_seconds'));
+      return 1_000 * (await this.#read(this.#lag));
     });
     return await Promise.all(samples);
   }
@@ -62,10 +89,9 @@ export class RestateFollower {
     this.#child.kill('SIGCONT');
   }
 
-  async stop(): Promise<void> {
-    const closed = once(this.#child, 'close');
-    this.#child.kill('SIGTERM');
-    await closed;
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+    this.#child.kill(signal);
+    await this.#closed;
   }
 
   async #read(name: string): Promise<number> {
