@@ -1,11 +1,12 @@
 import { nextCommand } from '../../core/commandLine.ts';
 import { missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError, refusal } from '../../core/errors.ts';
+import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
 import { listed } from '../../core/logNames.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
+import { readState } from '../../engines/restate/standby/state.ts';
 import { nextByDecision, type PlanKind, type RestateApplying, refuseByDecision } from '../../plans/flow.ts';
 import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../plans/nodeSteps.ts';
 import type { Draft } from '../../plans/plan.ts';
@@ -60,6 +61,7 @@ async function assertUnchanged({ deps, plan }: Emptying): Promise<void> {
 
 /** A node with `auto-provision = true` provisions a cluster as soon as it has started. */
 const SETTLING = { forMs: 3_000, everyMs: 250 };
+const SEEDING = { forMs: 30_000, everyMs: 250 };
 
 async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
   const listJoined = async (): Promise<NodeEvidence[]> =>
@@ -70,6 +72,9 @@ async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
   if (joined === undefined) return;
   const node = plan.nodes.find(({ address }) => address === joined.address);
   const isUnchanged = node?.fingerprint === String(cachedNodes(joined)?.fingerprint);
+  // A running `standby follow` provisions empty nodes at once, and marks them as a standby shortly afterwards.
+  const readStandby = () => ignorePortError(() => readState(deps.cluster));
+  if (!isUnchanged && (await pollUntil(clock, plan.isForStandby ? SEEDING : SETTLING, readStandby))) return;
   throw new DrError('E_NODE_CONTROL', {
     message: isUnchanged
       ? `${node?.name} is part of the same cluster as before. No data was deleted.`
