@@ -150,6 +150,10 @@ const FILE_ONLY = process.env.TEST_METASTORE === 'etcd' ? ['sandbox copy-metasto
  * nodes. The list also has the commands that run a server or print a script.
  */
 const ELSEWHERE = [
+  'standby follow',
+  'standby status',
+  'standby promote',
+  'standby switchover',
   ...FILE_ONLY,
   'sandbox up',
   'sandbox down',
