@@ -5,16 +5,12 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'overlook a tail that is below the backup',
     profiles: ['mixed'],
-    edits: [
-      { code: '[tailWentBack, positionsReused, backupDiffers]', instead: '[positionsReused, backupDiffers]' },
-    ],
+    edits: [{ code: 'tailWentBack, positionsReused,', instead: 'positionsReused,' }],
   },
   {
     name: 'overlook backed-up entries beyond the end of a segment',
     profiles: ['mixed'],
-    edits: [
-      { code: '[tailWentBack, positionsReused, backupDiffers]', instead: '[tailWentBack, backupDiffers]' },
-    ],
+    edits: [{ code: 'tailWentBack, positionsReused,', instead: 'tailWentBack,' }],
   },
   {
     name: 'count objects as held without comparing them',

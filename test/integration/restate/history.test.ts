@@ -69,6 +69,14 @@ test('history query prints CSV in which no key is a formula', async () => {
   expect(stdout).toBe(`"nothing","service_key"\r\n,"'=1+1"\r\n`);
 });
 
+test('history query and history diff print JSON that matches their schemas', async () => {
+  const sql = "SELECT DISTINCT service_key FROM state WHERE service_key = 'alice'";
+  const { rows } = await shop.json(0, 'history', 'query', '--at', moment, sql);
+  expect(rows).toEqual([{ service_key: 'alice' }]);
+  const diff = await shop.json(0, 'history', 'diff', '--service', 'cart', '--from', moment, '--key', 'alice');
+  expect(diff.objects).toMatchObject([{ key: 'alice' }]);
+});
+
 test.each(['SIGINT', 'SIGKILL'] as const)('the node of history query is removed after %s', async (signal) => {
   const TMPDIR = await ownTmpdir();
   const args = [BIN, 'history', 'query', '--at', moment, '--json', '--config', shop.config];
