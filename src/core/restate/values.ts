@@ -1,3 +1,4 @@
+import { SCOPES } from '../durability.ts';
 import { type ServerId, serverId } from '../ids.ts';
 import type { RegisterSet, RegisterValue } from '../registerSet.ts';
 import type { NodeIncarnation } from './evidence.ts';
@@ -81,6 +82,10 @@ export interface Replication {
   readonly node?: number;
   readonly zone?: number;
   readonly region?: number;
+}
+
+export function sameReplication(a: Replication, b: Replication): boolean {
+  return SCOPES.every((scope) => a[scope] === b[scope]);
 }
 
 /** A segment of a chain: either a loglet, or a seal marker that ends the log until it is extended. */

@@ -1,5 +1,6 @@
 import type { LogId } from '../../core/ids.ts';
 import type { Room } from '../../core/logletState.ts';
+import { inflect } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
 import type { MetaStoreHealth } from '../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../repository/repository.ts';
@@ -178,7 +179,7 @@ export class Follower implements BackupFollower {
     this.alarms.raise(
       'metaStoreDegraded',
       null,
-      `The MetaStore is ${health}: ${silent.join(', ')} ${silent.length === 1 ? 'does' : 'do'} not answer.`,
+      `The MetaStore is ${health}: ${silent.join(', ')} ${inflect(silent.length, 'does', 'do')} not answer.`,
     );
   }
 

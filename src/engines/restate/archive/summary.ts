@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { positionSchema } from '../../../core/codec/common.ts';
 import { isFollowed } from '../../../core/restate/history.ts';
+import { inflect } from '../../../core/text.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { ArchiveCheck } from '../../../repository/restate/records/check.ts';
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
@@ -75,7 +76,7 @@ export function describeGaps(gaps: readonly LogRange[]): string {
 export function describeRollback(logIds: readonly (number | string)[]): string {
   const named = logIds.slice(0, MOST_GAPS_NAMED).join(', ');
   const more = logIds.length > MOST_GAPS_NAMED ? ` and ${logIds.length - MOST_GAPS_NAMED} more` : '';
-  const logs = logIds.length === 1 ? `Log ${named} has` : `Logs ${named}${more} have`;
+  const logs = inflect(logIds.length, `Log ${named} has`, `Logs ${named}${more} have`);
   return `${logs} gone back in time: the cluster no longer has records that it had acknowledged. Unless you restored it or accepted a loss, a volume was replaced by an older copy.`;
 }
 

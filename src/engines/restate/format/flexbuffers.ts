@@ -1,4 +1,5 @@
 import type { Decoded } from '../../../core/codec/chain.ts';
+import { SCOPES } from '../../../core/durability.ts';
 import type { NodeIncarnation } from '../../../core/restate/evidence.ts';
 import type { Replication, Value } from '../../../core/restate/values.ts';
 import { writeFlexbuffer } from './flexbufferWriter.ts';
@@ -337,8 +338,6 @@ function unmark(value: unknown): Value {
   if (typeof value !== 'object' || value === null) return value as null | boolean | number;
   return Object.fromEntries(Object.entries(value).map(([key, member]) => [key.slice(1), unmark(member)]));
 }
-
-const SCOPES = ['node', 'zone', 'region'] as const;
 
 /**
  * Parses Restate's notation for copies per failure domain, such as `{zone: 2, node: 3}`. Returns `undefined` for other

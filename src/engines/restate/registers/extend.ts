@@ -1,4 +1,3 @@
-import { canonicalJson } from '../../../core/canonical.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import {
   CHAINS,
@@ -6,6 +5,7 @@ import {
   type Loglet,
   lastReplicated,
   NODES,
+  sameReplication,
 } from '../../../core/restate/values.ts';
 import type { ExtendRequest, RestateCluster } from '../cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
@@ -97,8 +97,5 @@ async function readLastLoglet({ registers }: RestateCluster, logId: number): Pro
 
 function isAsAsked({ nodeset, replication }: Loglet, request: ExtendRequest): boolean {
   const sorted = (ids: readonly number[]) => [...ids].sort((a, b) => a - b).join();
-  return (
-    sorted(nodeset) === sorted(request.nodeset) &&
-    canonicalJson(replication) === canonicalJson(request.replication)
-  );
+  return sorted(nodeset) === sorted(request.nodeset) && sameReplication(replication, request.replication);
 }

@@ -179,9 +179,7 @@ export class HistoryReader {
 
   #missing(logId: number, { from, to }: Span): ArchiveProblem {
     return {
-      key: this.#keys
-        .chunk(logId, { from, to, oldest: 0n, newest: 0n })
-        .replace(/-.{19}-.{19}-.{19}\.records$/, '-'),
+      key: this.#keys.chunksFrom(logId, from),
       state: 'missing',
       problem: `No object holds records ${from} to ${to - 1n} of log ${logId}.`,
       records: { logId, from, to },

@@ -97,6 +97,11 @@ export class HistoryKeys {
     return `${this.prefix}logs/${logId}/`;
   }
 
+  /** The beginning of the key of any chunk that starts at this LSN. */
+  chunksFrom(logId: number, from: bigint): string {
+    return `${this.chunks(logId)}${padded(from, WIDE_DIGITS)}-`;
+  }
+
   chunk(logId: number, { from, to, oldest, newest }: TimedSpan): string {
     const name = [from, to, oldest, newest].map((value) => padded(value, WIDE_DIGITS)).join('-');
     return `${this.chunks(logId)}${name}.records`;

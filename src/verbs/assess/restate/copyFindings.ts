@@ -2,6 +2,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { logId } from '../../../core/ids.ts';
 import { listed } from '../../../core/logNames.ts';
 import { copiesIn } from '../../../core/restate/endLog.ts';
+import { inflect } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import type { PartitionCopies } from './copies.ts';
 import { isDown, LOST_SERVERS } from './nodeFindings.ts';
@@ -62,7 +63,7 @@ export const COPY_CHECKS: Checks = {
     if (actual === undefined || state.isWithheld || isAfterLoss) return undefined;
     if (configured !== undefined && copiesIn(configured) > actual)
       return {
-        message: `The cluster keeps ${actual === 1 ? 'a single copy' : `${actual} copies`} of its logs or partitions, although \`default-replication\` on its nodes is ${formatReplication(configured)}. Restate reads that setting only when a cluster is provisioned. The command raises the replication.`,
+        message: `The cluster keeps ${inflect(actual, 'a single copy', `${actual} copies`)} of its logs or partitions, although \`default-replication\` on its nodes is ${formatReplication(configured)}. Restate reads that setting only when a cluster is provisioned. The command raises the replication.`,
         next: nextCommand('repair', '--replication', formatReplication(configured)),
       };
     if (actual > 1 || nodes < 2) return undefined;

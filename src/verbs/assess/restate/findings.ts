@@ -7,6 +7,7 @@ import { NOT_EXAMINED } from '../../../core/findings/lastLoglet.ts';
 import { listed } from '../../../core/logNames.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuildSet.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
+import { inflect, plural } from '../../../core/text.ts';
 import { describeNonVoters } from '../../../core/voters.ts';
 import type { AssessedLog, ReportedFinding } from '../result.ts';
 import { ARCHIVE_CHECKS } from './archive.ts';
@@ -40,11 +41,10 @@ const CHECKS: Checks = {
           'The metadata store has no leader, because its members have moved. Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
         next: REBUILD,
       };
-    const [verb, them] = remembering.length === 1 ? ['has', 'it'] : ['have', 'them'];
     const from =
       remembering.length === 0
         ? 'No node has its registers in cache. They can be rebuilt from the log-servers and a backup.'
-        : `${listed(remembering.map(({ id }) => id))} still ${verb} its registers in memory, so do not restart ${them}.`;
+        : `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`;
     return {
       ...playbookFor(metaStore.kind, remembering.length > 0),
       message: `The metadata store is lost. Logs that still take records continue to do so, but a reconfiguration would seal them and then fail. Nodes that are waiting for the store take no records. Never run \`restatectl provision\`, because it creates a new cluster that overwrites your logs. ${from}`,
@@ -66,7 +66,7 @@ const CHECKS: Checks = {
     if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return undefined;
     return {
       playbook: 'restate-etcd-lost',
-      message: `etcd ${silent.length === 1 ? 'member' : 'members'} ${listed(silent)} ${silent.length === 1 ? 'does' : 'do'} not answer. Nothing can be written to etcd, and a node that is restarted now will crash.`,
+      message: `etcd ${inflect(silent.length, 'member')} ${listed(silent)} ${inflect(silent.length, 'does', 'do')} not answer. Nothing can be written to etcd, and a node that is restarted now will crash.`,
     };
   },
 
@@ -192,7 +192,7 @@ const CHECKS: Checks = {
       if (leaderless.includes(id) && outdated === undefined)
         return {
           ...head,
-          message: `Partition ${id} has no leader, so calls to it wait. The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, which ${replicas.length === 1 ? 'has' : 'have'} its state: start any node that is down, and read the logs of the others.`,
+          message: `Partition ${id} has no leader, so calls to it wait. The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, which ${inflect(replicas.length, 'has', 'have')} its state: start any node that is down, and read the logs of the others.`,
         };
       const symptom = `Partition ${id} does not answer calls (${detail}), although its log takes records.`;
       if (outdated !== undefined || staleEpochs.includes(id))
@@ -226,7 +226,7 @@ const CHECKS: Checks = {
         : 'There are enough nodes, and the command restores the missing copies.';
     return {
       ...advice,
-      message: `Since ${listed(lost)} ${lost.length === 1 ? 'was' : 'were'} given up, new records have ${now} ${now === 1 ? 'copy' : 'copies'} instead of ${before}. ${then}`,
+      message: `Since ${listed(lost)} ${inflect(lost.length, 'was', 'were')} given up, new records have ${plural(now, 'copy')} instead of ${before}. ${then}`,
     };
   },
 

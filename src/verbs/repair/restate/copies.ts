@@ -10,6 +10,7 @@ import {
   lastReplicated,
   type Replication,
   type Segment,
+  sameReplication,
   toServerId,
 } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
@@ -143,8 +144,8 @@ export function newSegments(state: CopiesState, replication: Replication): Exten
 function whyMove(last: Loglet, { nodes }: CopiesState, replication: Replication): string | undefined {
   const lost = membersOf(last.nodeset, nodes).filter(({ state }) => state === 'disabled');
   if (lost.length > 0) return `Its log still depends on ${lost.map(({ serverId }) => serverId).join(', ')}.`;
-  const has = formatReplication(last.replication);
-  return has === formatReplication(replication) ? undefined : `Its log still has the replication ${has}.`;
+  if (sameReplication(last.replication, replication)) return undefined;
+  return `Its log still has the replication ${formatReplication(last.replication)}.`;
 }
 
 /** Lists the logs in which some records may be neither on the running nodes nor covered by a snapshot taken now. */

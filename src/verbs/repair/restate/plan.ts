@@ -1,7 +1,12 @@
 import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/endLog.ts';
-import { type ClusterNode, type Replication, toServerId } from '../../../core/restate/values.ts';
+import {
+  type ClusterNode,
+  type Replication,
+  sameReplication,
+  toServerId,
+} from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { formatReplication } from '../../../engines/restate/format/flexbuffers.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../plans/plan.ts';
@@ -68,7 +73,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
       (node.storageState === 'disabled' || lost.includes(node)),
   );
   const changesSettings = [chains.defaultReplication, table.replication].some(
-    (now) => now !== undefined && formatReplication(now) !== formatReplication(replication),
+    (now) => now !== undefined && !sameReplication(now, replication),
   );
   const partitions = table.partitions.map(({ id }) => id);
   const isShort = partitions.some((id) => !copiesOf(state, id, replication).isWhole);

@@ -11,7 +11,7 @@ import { canExtend } from '../../../../core/restate/endLog.ts';
 import { type OfflineMarker, STORE_KINDS, type StoreKind } from '../../../../core/restate/evidence.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { type ClusterNode, toServerId } from '../../../../core/restate/values.ts';
-import { listOf } from '../../../../core/text.ts';
+import { inflect, listOf } from '../../../../core/text.ts';
 import type { HeldLog } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { NodeControl } from '../../../../engines/restate/cluster.ts';
 import { formatReplication } from '../../../../engines/restate/format/flexbuffers.ts';
@@ -151,7 +151,7 @@ export function draftRestore(
     problems: listOf(
       ...problems,
       serving.length > 0 &&
-        `${serving.join(', ')} ${serving.length === 1 ? 'serves' : 'serve'} calls now. Everything that the cluster has accepted since the restore point would be lost.`,
+        `${serving.join(', ')} ${inflect(serving.length, 'serves', 'serve')} calls now. Everything that the cluster has accepted since the restore point would be lost.`,
     ),
     assumptions: listAssumptions(observed),
   };
@@ -161,7 +161,7 @@ function unplacedIn({ nodes }: RestoreState): string[] {
   const unplaced = nodes.filter(({ hasPlace }) => !hasPlace).map(({ node }) => node.name);
   return listOf(
     unplaced.length > 0 &&
-      `The configuration does not specify where ${unplaced.join(', ')} ${unplaced.length === 1 ? 'is' : 'are'}. Add each node to \`nodes\`, with its name, address and dataDir.`,
+      `The configuration does not specify where ${unplaced.join(', ')} ${inflect(unplaced.length, 'is', 'are')}. Add each node to \`nodes\`, with its name, address and dataDir.`,
   );
 }
 
@@ -220,7 +220,7 @@ function listAssumptions({ nodes, isSigned }: RestoreState): string[] {
     'No one starts a node or runs `restatectl provision` until the restore is finished. Restate’s Kubernetes operator provisions a re-created cluster unless `spec.cluster.autoProvision` is false.',
     ...unsignedAssumption({ isSigned }),
     missing.length > 0 &&
-      `${missing.join(', ')} never ${missing.length === 1 ? 'comes' : 'come'} back with an old volume, which would hold records that were given up.`,
+      `${missing.join(', ')} never ${inflect(missing.length, 'comes', 'come')} back with an old volume, which would hold records that were given up.`,
   );
 }
 
