@@ -138,21 +138,13 @@ export function goneOnAt(
       const before = segments.slice(0, -1);
       const { unused: index, thin = [] } = goingOn.get(logId) ?? {};
       if (mark?.kind !== 'sealed' || index === undefined) throw new Error(`log ${logId} is not paused`);
-      return [
-        logId,
-        [
-          ...before.map((segment) => {
-            const { nodeset } = thin.find((one) => one.index === segment.index) ?? {};
-            return nodeset === undefined ? segment : { ...segment, nodeset, replication: { node: 1 } };
-          }),
-          {
-            ...(lastReplicated(before) ?? shapeOf(logs)),
-            index,
-            base: mark.base,
-            logletId: makeLogletId(logId, index),
-          },
-        ],
-      ];
+      const ended = before.map((segment) => {
+        const { nodeset } = thin.find((one) => one.index === segment.index) ?? {};
+        return nodeset === undefined ? segment : { ...segment, nodeset, replication: { node: 1 } };
+      });
+      const template = lastReplicated(before) ?? shapeOf(logs);
+      const next = { ...template, index, base: mark.base, logletId: makeLogletId(logId, index) };
+      return [logId, [...ended, next]];
     }),
   );
 }

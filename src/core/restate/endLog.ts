@@ -2,7 +2,14 @@ import type { ServerId } from '../ids.ts';
 import { setsThatWouldSeal } from '../quorum.ts';
 import type { NodeSettings } from './evidence.ts';
 import { canWrite, type FMajority, fMajority, membersOf, sealSystem } from './loglets.ts';
-import type { Chains, ClusterNode, Loglet, PartitionTable, Replication } from './values.ts';
+import {
+  type Chains,
+  type ClusterNode,
+  type Loglet,
+  listLoglets,
+  type PartitionTable,
+  type Replication,
+} from './values.ts';
 
 /** Whether the nodes that answer can seal a log's last loglet. */
 export interface EndOfLog {
@@ -40,15 +47,9 @@ export function canExtend(
  * The highest replication that is still in use in the chains or the partition table. The default alone is not enough,
  * because a recovery on fewer nodes lowers it.
  */
-export function mostCopies(
-  { logs, defaultReplication: now }: Chains,
-  table?: Pick<PartitionTable, 'replication'>,
-): Replication {
-  const segments = [...logs.values()].flat();
-  const all = [
-    ...segments.flatMap((one) => (one.kind === 'replicated' ? [one.replication] : [])),
-    ...(table?.replication ? [table.replication] : []),
-  ];
+export function mostCopies(chains: Chains, table?: Pick<PartitionTable, 'replication'>): Replication {
+  const now = chains.defaultReplication;
+  const all = [...listLoglets(chains), table].flatMap((one) => one?.replication ?? []);
   return all.reduce((most, one) => (copiesIn(one) > copiesIn(most) ? one : most), now ?? { node: 1 });
 }
 
@@ -73,9 +74,7 @@ export function configuredReplication(
 
 /** The ids of the nodes that are disabled, and of those that a chain names although they were removed from the cluster. */
 export function listGivenUp(nodes: readonly ClusterNode[], chains: Chains | undefined): Set<number> {
-  const named = [...(chains?.logs.values() ?? [])]
-    .flat()
-    .flatMap((one) => (one.kind === 'replicated' ? one.nodeset : []));
+  const named = listLoglets(chains).flatMap(({ nodeset }) => nodeset);
   return new Set([
     ...nodes.filter(({ storageState }) => storageState === 'disabled').map(({ id }) => id),
     ...named.filter((id) => nodes.every((node) => node.id !== id)),

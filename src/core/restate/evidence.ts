@@ -159,3 +159,15 @@ export interface NodeEvidence {
       }
     | { readonly kind: 'silent'; readonly reason: string; readonly accessFailure?: AccessFailure };
 }
+
+/** The answers of the reachable nodes, with their addresses. */
+export function listAnswered(observed: readonly NodeEvidence[]) {
+  return observed.flatMap(({ address, answer }) =>
+    answer.kind === 'answered' ? { address, ...answer } : [],
+  );
+}
+
+/** The reachable nodes that have joined a cluster, with their ids. */
+export function listJoined(observed: readonly NodeEvidence[]) {
+  return listAnswered(observed).flatMap((one) => (one.ident.node ? { ...one, id: one.ident.node.id } : []));
+}

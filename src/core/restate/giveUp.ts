@@ -1,3 +1,4 @@
+import { listOf } from '../text.ts';
 import { findHeldLogs, HOLD_REASON } from './inspection.ts';
 import { fMajority, membersOf } from './loglets.ts';
 import type { RebuiltSet, Unknown } from './rebuildSet.ts';
@@ -10,6 +11,7 @@ import { objectToGivingUp } from './signsOfLife.ts';
 import {
   CHAINS,
   type ClusterNode,
+  contradiction,
   NODES,
   PARTITIONS,
   type PartitionEpoch,
@@ -32,9 +34,7 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
   if (evidence.stated.lost === undefined) return rebuilt;
   const survivors = findSurvivors(rebuilt, evidence);
   const silent = rebuilt.nodes.filter(({ id }) => survivors.lost.has(id));
-  const objections = objectToGivingUp(silent, evidence.signsOfLife ?? []).map(
-    (message): Problem => ({ weighs: 'contradiction', message }),
-  );
+  const objections = objectToGivingUp(silent, evidence.signsOfLife ?? []).map(contradiction);
   // If there are objections, no node is given up, so the plan states no loss.
   if (objections.length > 0) return { ...rebuilt, problems: [...rebuilt.problems, ...objections] };
   const logs = rebuilt.logs.map((log) => (isWhole(log, survivors) ? log : shortenLog(log, survivors)));
@@ -165,22 +165,19 @@ function usualCopies({ sets }: SetEvidence): number {
 }
 
 function contradictionsIn({ evidence, left, lost, nodes }: Survivors, isNeeded: boolean): Problem[] {
-  const says = (message: string): Problem => ({ weighs: 'contradiction', message });
   const known = new Set(nodes.flatMap(({ id, name }) => [name, `N${id}`]));
   const unknown = (evidence.stated.lost ?? []).filter((name) => !known.has(name));
   const named = evidence.stated.lost ?? [];
   const answering = nodes.filter(
     ({ id, name }) => !lost.has(id) && (named.includes(name) || named.includes(`N${id}`)),
   );
-  return [
-    ...unknown.map((name) => says(`There is no node ${name}, so it cannot be given up.`)),
-    ...answering.map(({ name }) => says(`${name} answers, so it is not lost.`)),
-    ...(!isNeeded
-      ? [says('Every log can continue without the unreachable nodes, so no record has to be given up.')]
-      : []),
-    ...(left.length === 0 ? [says('No log-server would be left.')] : []),
-    ...(evidence.replicas === undefined ? [says(explainUnknownProgress(evidence))] : []),
-  ];
+  return listOf(
+    ...unknown.map((name) => `There is no node ${name}, so it cannot be given up.`),
+    ...answering.map(({ name }) => `${name} answers, so it is not lost.`),
+    !isNeeded && 'Every log can continue without the unreachable nodes, so no record has to be given up.',
+    left.length === 0 && 'No log-server would be left.',
+    evidence.replicas === undefined && explainUnknownProgress(evidence),
+  ).map(contradiction);
 }
 
 /** A rebuild only helps nodes that wait for the metadata store. */

@@ -1,4 +1,4 @@
-import { largest } from '../compare.ts';
+import { largest, omitUndefined } from '../compare.ts';
 import { findOwner } from './invocationId.ts';
 import type { NamedInvocation, RecordContent } from './records.ts';
 import type { PartitionTable } from './values.ts';
@@ -136,8 +136,7 @@ export class LossScan {
       [...this.#senders].map(([logId, sender]) => {
         const { since, until, affected } = sender;
         const application = {
-          ...(since !== undefined && { since }),
-          ...(until !== undefined && { until }),
+          ...omitUndefined({ since, until }),
           invocations: [...affected].sort().map((id) => this.#invocations.get(id) ?? { id }),
           allRecordsRead: this.#allRecordsRead,
         };

@@ -1,6 +1,7 @@
+import { omitUndefined } from '../compare.ts';
 import type { NodeIdent, OfflineMarker } from './evidence.ts';
 import type { FoundSet } from './sets.ts';
-import type { ClusterNode, NodesConfiguration, Problem } from './values.ts';
+import { type ClusterNode, contradiction, type NodesConfiguration, type Problem } from './values.ts';
 
 /** The node at one address, with everything that the node or its data directory reports. */
 export interface ObservedNode {
@@ -51,22 +52,18 @@ function toNode({ address, ident }: ObservedNode, { id, name }: { id: number; na
 function unknownNode({ address, name, ident }: ObservedNode): Problem {
   const who = name === undefined ? address : `${name} (${address})`;
   const serves = ident === undefined ? '' : ', which answers,';
-  return {
-    weighs: 'contradiction',
-    message: `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. Give \`--data-dir\` for a stopped node, \`dataDir\` in the configuration, or \`--node ${name ?? 'NAME'}=ID\`.`,
-  };
+  return contradiction(
+    `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. Give \`--data-dir\` for a stopped node, \`dataDir\` in the configuration, or \`--node ${name ?? 'NAME'}=ID\`.`,
+  );
 }
 
 function twiceIn(nodes: readonly ClusterNode[]): Problem[] {
   return nodes.flatMap((node, index) => {
     const other = nodes.slice(0, index).find(({ id, name }) => id === node.id || name === node.name);
     if (other === undefined) return [];
-    return [
-      {
-        weighs: 'contradiction' as const,
-        message: `N${node.id} is recorded both as ${other.name} (${other.address}) and as ${node.name} (${node.address}).`,
-      },
-    ];
+    return contradiction(
+      `N${node.id} is recorded both as ${other.name} (${other.address}) and as ${node.name} (${node.address}).`,
+    );
   });
 }
 
@@ -147,8 +144,7 @@ function listClaims({ configured, sets, markers }: IdentityEvidence): Claim[] {
       ({ place, marker }): Claim => ({
         source: 'marker',
         from: place,
-        ...(marker.clusterName !== undefined && { name: marker.clusterName }),
-        ...(marker.fingerprint !== undefined && { fingerprint: marker.fingerprint }),
+        ...omitUndefined({ name: marker.clusterName, fingerprint: marker.fingerprint }),
       }),
     ),
   ];
@@ -164,11 +160,8 @@ function strangerIn(claim: Claim, identity: ClusterIdentity): Problem[] {
         : undefined;
   if (differs === undefined) return [];
   const says = `${claim.from} belongs to another cluster: ${differs} as recorded by ${identity.from}.`;
-  if (claim.source !== 'store') return [{ weighs: 'contradiction', message: says }];
-  return [
-    {
-      weighs: 'contradiction',
-      message: `${says} That cluster was newly provisioned, with new node ids and chains. Nodes that join it overwrite their old log-stores. Stop the nodes, move the metadata directories of that store aside, and plan again.`,
-    },
-  ];
+  if (claim.source !== 'store') return [contradiction(says)];
+  const advice =
+    'That cluster was newly provisioned, with new node ids and chains. Nodes that join it overwrite their old log-stores. Stop the nodes, move the metadata directories of that store aside, and plan again.';
+  return [contradiction(`${says} ${advice}`)];
 }

@@ -1,10 +1,18 @@
+import { listOf } from '../text.ts';
 import { findHeldLogs, withoutHold } from './inspection.ts';
 import { splitLogletId } from './loglets.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import type { LogletAnswer, LogletShape, RebuiltLog } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
 import { type FoundRegister, newestCopy } from './sets.ts';
-import { CHAINS, type Chains, type ClusterNode, type Problem, type Segment } from './values.ts';
+import {
+  CHAINS,
+  type Chains,
+  type ClusterNode,
+  contradiction,
+  type Problem,
+  type Segment,
+} from './values.ts';
 
 interface RebuiltChains {
   readonly logs: readonly RebuiltLog[];
@@ -20,12 +28,12 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
   const copy = newestCopy(CHAINS, evidence.sets);
   const chains = copy?.set.chains;
   const { shape, guessed } = otherwise(evidence, nodes, chains);
-  const logs = rebuildLogs(evidence, { nodes, copy, shape });
+  const logs = rebuildLogs(evidence, nodes, copy, shape);
   const completed = logs.filter((log) => log.completed > 0 || chains?.logs.has(log.logId) !== true);
-  const problems = [
-    ...(completed.length > 0 && guessed ? [UNKNOWN_REPLICATION] : []),
-    ...(logs.length === 0 ? [NO_LOGS] : []),
-  ];
+  const problems = listOf(
+    completed.length > 0 && guessed && UNKNOWN_REPLICATION,
+    logs.length === 0 && NO_LOGS,
+  );
   const held = findHeldLogs(copy?.set);
   if (copy !== undefined && completed.length + held.length === 0 && isLive(evidence, CHAINS, copy))
     return { logs, register: asCopy(CHAINS, copy), problems };
@@ -51,13 +59,10 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
 
 function rebuildLogs(
   evidence: SetEvidence,
-  found: {
-    readonly nodes: readonly ClusterNode[];
-    readonly copy: FoundRegister | undefined;
-    readonly shape: LogletShape;
-  },
+  nodes: readonly ClusterNode[],
+  copy: FoundRegister | undefined,
+  shape: LogletShape,
 ): RebuiltLog[] {
-  const { nodes, copy, shape } = found;
   const chains = copy?.set.chains;
   const { answers, answering } = answersBy(evidence, nodes);
   const sequencers = new Map(
@@ -109,10 +114,7 @@ function answersBy(evidence: SetEvidence, nodes: readonly ClusterNode[]) {
 function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chains: Chains | undefined) {
   const lasts = [...(chains?.logs.values() ?? [])].map((log) => log.at(-1));
   const last = lasts.find((segment) => segment?.kind === 'replicated');
-  const known =
-    stated.replication ??
-    chains?.defaultReplication ??
-    (last?.kind === 'replicated' ? last.replication : undefined);
+  const known = stated.replication ?? chains?.defaultReplication ?? last?.replication;
   const nodeset = nodes
     .filter(({ roles, storageState }) => roles.includes('log-server') && storageState !== 'disabled')
     .map(({ id }) => id);
@@ -120,14 +122,10 @@ function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chain
 }
 
 /** Chains without any log would make each log start again from the beginning, on top of the existing records. */
-const NO_LOGS: Problem = {
-  weighs: 'contradiction',
-  message:
-    'No surviving source lists any log. Restate 1.6 nodes do not report their loglets while they wait for a metadata store. The rebuild needs a backup (`--from-backup`), or a running node that still has the chains in its cache.',
-};
+const NO_LOGS = contradiction(
+  'No surviving source lists any log. Restate 1.6 nodes do not report their loglets while they wait for a metadata store. The rebuild needs a backup (`--from-backup`), or a running node that still has the chains in its cache.',
+);
 
-const UNKNOWN_REPLICATION: Problem = {
-  weighs: 'contradiction',
-  message:
-    'No surviving source records the replication of the logs. Give `--replication` with the value of `default-replication` in the nodes’ own configuration, for example `--replication "{node: 2}"`. If in doubt, choose the lower value: with one that is too high, a loglet could be sealed with too few nodes.',
-};
+const UNKNOWN_REPLICATION = contradiction(
+  'No surviving source records the replication of the logs. Give `--replication` with the value of `default-replication` in the nodes’ own configuration, for example `--replication "{node: 2}"`. If in doubt, choose the lower value: with one that is too high, a loglet could be sealed with too few nodes.',
+);

@@ -5,13 +5,12 @@ import { logletName, makeLogletId, splitLogletId } from './loglets.ts';
 import {
   assessLoglet,
   type LogEvidence,
-  type LogletAnswer,
   type LogletStatus,
   type RebuiltLog,
   type RebuiltSegment,
   silentCouldHold,
 } from './rebuiltLog.ts';
-import { decideVerdict, type Problem, type Segment } from './values.ts';
+import { decideVerdict, isReplicated, type Loglet, type Problem, type Segment } from './values.ts';
 
 /**
  * Rebuilds the chain of one log from a copy of the register and the contents of the log-servers.
@@ -50,7 +49,7 @@ class Walk {
     const segments = this.#evidence.chain?.segments ?? [];
     this.#segments = segments.map((segment, index): RebuiltSegment => {
       const end = segments[index + 1]?.base;
-      const observed = this.#assessSegment(segment);
+      const observed = isReplicated(segment) ? this.#assess(segment.index) : undefined;
       if (observed !== undefined && end !== undefined) this.#checkKnownEnd(segment, end, observed);
       return { segment, from: 'register', ...(end !== undefined && { end }), ...(observed && { observed }) };
     });
@@ -74,7 +73,7 @@ class Walk {
     for (; index <= until; index += 1) {
       const observed = this.#assess(index);
       const tail = index === until ? undefined : this.#settledTail(index, observed, base);
-      base = this.#add({ index, base, observed, tail });
+      base = this.#add(index, base, observed, tail);
     }
     this.#dropTrimmed();
   }
@@ -120,17 +119,7 @@ class Walk {
     return reachable;
   }
 
-  #add({
-    index,
-    base,
-    observed,
-    tail,
-  }: {
-    index: number;
-    base: bigint;
-    observed: LogletStatus;
-    tail: bigint | undefined;
-  }): bigint {
+  #add(index: number, base: bigint, observed: LogletStatus, tail: bigint | undefined): bigint {
     const { logId, otherwise, sequencers } = this.#evidence;
     const logletId = makeLogletId(logId, index);
     if (tail === 1n) {
@@ -166,15 +155,9 @@ class Walk {
 
   /** A register does not keep fully trimmed segments, except for the last one. */
   #dropTrimmed(): void {
-    for (;;) {
-      const [head, next] = this.#segments;
-      if (
-        head?.from !== 'loglets' ||
-        head.observed === undefined ||
-        head.end === undefined ||
-        next === undefined
-      )
-        return;
+    while (this.#segments.length > 1) {
+      const [head] = this.#segments;
+      if (head?.from !== 'loglets' || head.observed === undefined || head.end === undefined) return;
       if (head.segment.base + head.observed.trimPoint < head.end) return;
       this.#drop(this.#segments.shift(), 'trimmed');
     }
@@ -207,22 +190,17 @@ class Walk {
    * are too few to hold a successor.
    */
   checkEnd(): void {
-    const { logId, answering, otherwise, nodes } = this.#evidence;
+    const { logId, answers, answering, otherwise, nodes } = this.#evidence;
     const last = this.#segments.at(-1);
     if (last?.segment.kind === 'other') return;
     if (last?.observed?.state === 'active' || !silentCouldHold(answering, otherwise, nodes)) return;
+    const given = last?.segment.kind === 'replicated' ? answers.get(last.segment.logletId) : undefined;
     const silent = nodes.filter(({ id, roles }) => roles.includes('log-server') && !answering.has(id));
     this.#report(
       'unproven',
       `Log ${logId} may continue after segment ${last?.segment.index ?? 0}, because ${silent.map(({ name }) => name).join(', ')} are unreachable and could have acknowledged records of a later loglet on their own.`,
-      assessLoglet(this.#answersFor(last), otherwise, nodes).wouldSettle,
+      assessLoglet(given ?? [], otherwise, nodes).wouldSettle,
     );
-  }
-
-  #answersFor(last: RebuiltSegment | undefined): readonly LogletAnswer[] {
-    return last?.segment.kind === 'replicated'
-      ? (this.#evidence.answers.get(last.segment.logletId) ?? [])
-      : [];
   }
 
   result(): RebuiltLog {
@@ -251,16 +229,9 @@ class Walk {
   }
 
   #assess(index: number): LogletStatus {
-    const known = this.#evidence.chain?.segments.find(
-      (one) => one.kind === 'replicated' && one.index === index,
-    );
-    const shape = known?.kind === 'replicated' ? known : this.#evidence.otherwise;
-    const answers = this.#evidence.answers.get(makeLogletId(this.#evidence.logId, index)) ?? [];
-    return assessLoglet(answers, shape, this.#evidence.nodes);
-  }
-
-  #assessSegment(segment: Segment): LogletStatus | undefined {
-    return segment.kind === 'replicated' ? this.#assess(segment.index) : undefined;
+    const { logId, chain, answers, otherwise, nodes } = this.#evidence;
+    const known = chain?.segments.find((one): one is Loglet => isReplicated(one) && one.index === index);
+    return assessLoglet(answers.get(makeLogletId(logId, index)) ?? [], known ?? otherwise, nodes);
   }
 
   #report(weighs: Problem['weighs'], message: string, wouldSettle?: Problem['wouldSettle']): void {

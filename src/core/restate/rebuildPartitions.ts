@@ -1,4 +1,4 @@
-import { largest } from '../compare.ts';
+import { largest, omitUndefined } from '../compare.ts';
 import type { NodeIncarnation, PartitionStatus } from './evidence.ts';
 import { HOLD_REASON } from './inspection.ts';
 import { countPartitions, equalRanges } from './provisioning.ts';
@@ -87,27 +87,22 @@ function epochEvidence(
 ): Parameters<typeof rebuildEpoch>[0] {
   const key = `${EPOCH_PREFIX}${partitionId}`;
   const epochIn = (source: 'store' | 'backup') =>
-    newestCopy(
-      key,
-      sets.filter((set) => set.source === source),
-    )?.set.epochs.find((epoch) => epoch.partitionId === partitionId);
+    newestIn(source, key, sets)?.set.epochs.find((epoch) => epoch.partitionId === partitionId);
   const stored = epochIn('store');
   const backup = epochIn('backup');
   const seen = partitions.find((one) => one.partitionId === partitionId);
+  const own = replicas.filter((one) => one.partitionId === partitionId);
   // Trust the replica that reports itself as leader, because the other nodes' view may be stale.
-  const leading = replicas.find((one) => one.partitionId === partitionId && one.leads);
+  const leading = own.find(({ leads }) => leads);
   const look = seen && leading ? { ...seen, leader: leading.node } : seen;
   const held = observed.flatMap(({ marker, givenId }) => {
     const id = marker?.nodeId ?? givenId;
     return id !== undefined && marker?.partitions?.includes(partitionId) === true ? [id] : [];
   });
-  const applied = replicas.flatMap((one) =>
-    one.partitionId === partitionId && one.leaderEpoch !== undefined ? [one.leaderEpoch] : [],
-  );
+  const applied = own.flatMap(({ leaderEpoch }) => leaderEpoch ?? []);
   // A log that accepts no records also makes calls hang. The epoch is not the cause in that case.
   const takesRecords = logs.find(({ logId }) => logId === partitionId)?.last === 'active';
   // Nor is the epoch the cause if no replica has caught up with the log, because none could lead.
-  const own = replicas.filter((one) => one.partitionId === partitionId);
   const couldLead = own.length === 0 || own.some(({ replay }) => replay === 'active');
   // One observation cannot distinguish an unknown leader from an election in progress. A verification that timed out
   // can.
@@ -121,12 +116,14 @@ function epochEvidence(
     isPassedOver: isUnheard || (takesRecords && couldLead && answers?.get(partitionId)?.wasCalled === true),
     guessed: guessedVersion(stated.plannedAt),
     applied: applied.reduce(largest, 0n),
-    ...(stored !== undefined && { stored }),
-    ...(backup !== undefined && { backup }),
-    ...(look !== undefined && { observed: look }),
+    ...omitUndefined({ stored, backup, observed: look, replication: table.replication }),
     ...(held.length > 0 && { holders: held }),
-    ...(table.replication !== undefined && { replication: table.replication }),
   };
+}
+
+function newestIn(source: 'store' | 'backup', key: string, sets: SetEvidence['sets']) {
+  const own = sets.filter((set) => set.source === source);
+  return newestCopy(key, own);
 }
 
 const FROM: Readonly<Record<Exclude<RebuiltEpoch['from'], 'kept'>, string>> = {
@@ -139,10 +136,7 @@ const FROM: Readonly<Record<Exclude<RebuiltEpoch['from'], 'kept'>, string>> = {
 
 function registerOf(evidence: SetEvidence, key: string, { epoch, from }: RebuiltEpoch): RebuiltRegister {
   if (from !== 'kept') return asEpoch(evidence, epoch, FROM[from]);
-  const stored = newestCopy(
-    key,
-    evidence.sets.filter(({ source }) => source === 'store'),
-  );
+  const stored = newestIn('store', key, evidence.sets);
   if (stored === undefined) throw new Error(`${key} is kept and not there`);
   return asCopy(key, stored);
 }
@@ -267,9 +261,6 @@ function replicationFor({ replication }: EpochEvidence, copies: number): Replica
 
 /** Returns an epoch above every observed one, and above the one that an earlier recovery started with. */
 function highEpoch({ stored, backup, observed, applied, guessed }: EpochEvidence): bigint {
-  const shown = [stored?.epoch, backup?.epoch, observed?.leaderEpoch, applied];
-  return epochAbove(
-    shown.map((epoch) => epoch ?? 0n),
-    guessed,
-  );
+  const shown = [stored?.epoch, backup?.epoch, observed?.leaderEpoch, applied].map((epoch) => epoch ?? 0n);
+  return epochAbove(shown, guessed);
 }

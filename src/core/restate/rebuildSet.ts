@@ -13,9 +13,10 @@ import {
   type SetEvidence,
   versionsSeen,
 } from './setEvidence.ts';
-import { type FoundSet, newestCopy } from './sets.ts';
+import { newestCopy } from './sets.ts';
 import {
   type ClusterNode,
+  contradiction,
   decideVerdict,
   EPOCH_PREFIX,
   NODES,
@@ -66,10 +67,8 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
     nodes: nodes.nodes,
     registers,
     logs: chains.logs,
-    passedOver: new Set(
-      epochs.flatMap(({ passedOver }) => (passedOver === undefined ? [] : [passedOver.id])),
-    ),
-    unknowns: listUnknowns({ registers, sets: evidence.sets, stated: evidence.stated, epochs }),
+    passedOver: new Set(epochs.flatMap(({ passedOver }) => passedOver?.id ?? [])),
+    unknowns: listUnknowns(evidence, registers, epochs),
     problems: [
       ...problems,
       ...nodes.problems,
@@ -112,7 +111,7 @@ function others(evidence: SetEvidence, read: ReadonlySet<string>): RebuiltRegist
 function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegister[]): Problem[] {
   const cached = evidence.observed.flatMap(({ ident }) => [...(ident?.versions.keys() ?? [])]);
   const keys = new Set([...registers.map(({ key }) => key), ...cached]);
-  return [...keys].flatMap((key): Problem[] => {
+  return [...keys].flatMap((key) => {
     const { live } = versionsSeen(evidence, key);
     const copy = newestCopy(key, evidence.sets);
     if (key.startsWith(EPOCH_PREFIX) || live <= (copy?.value.version ?? 0)) return [];
@@ -121,12 +120,9 @@ function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegiste
       copy === undefined
         ? 'no copy can be read'
         : `the newest copy that can be read is version ${copy.value.version} (${copy.set.name})`;
-    return [
-      {
-        weighs: 'contradiction',
-        message: `${holder?.name ?? holder?.address ?? 'A live node'} caches version ${live} of ${key}, but ${newest}. The nodes would refuse an older version, and every later change would fail.`,
-      },
-    ];
+    return contradiction(
+      `${holder?.name ?? holder?.address ?? 'A live node'} caches version ${live} of ${key}, but ${newest}. The nodes would refuse an older version, and every later change would fail.`,
+    );
   });
 }
 
@@ -161,13 +157,11 @@ export const HOW_TO_SEE_SERVICES =
 
 const BACKUP = 'a backup (`--from-backup`)';
 
-function listUnknowns(rebuilt: {
-  readonly registers: readonly RebuiltRegister[];
-  readonly sets: readonly FoundSet[];
-  readonly stated: SetEvidence['stated'];
-  readonly epochs: readonly RebuiltEpoch[];
-}): Unknown[] {
-  const { registers, sets, stated, epochs } = rebuilt;
+function listUnknowns(
+  { sets, stated }: SetEvidence,
+  registers: readonly RebuiltRegister[],
+  epochs: readonly RebuiltEpoch[],
+): Unknown[] {
   const isKnown = (key: string) => sets.some((set) => set.registers.has(key));
   const contentOf = (key: string) => registers.find((register) => register.key === key)?.content;
   const hasLiveCache = sets.some((set) => set.source === 'cache');
@@ -292,8 +286,7 @@ function makeNodes(evidence: SetEvidence, identity: ClusterIdentity | undefined)
 }
 
 function unknownFingerprint(name: string): Problem {
-  return {
-    weighs: 'contradiction',
-    message: `The fingerprint of cluster ${name} is unknown. It is stored in the \`.cluster-marker\` of every node's directory. Give \`--data-dir\`, or \`cluster.fingerprint\` in the configuration.`,
-  };
+  return contradiction(
+    `The fingerprint of cluster ${name} is unknown. It is stored in the \`.cluster-marker\` of every node's directory. Give \`--data-dir\`, or \`cluster.fingerprint\` in the configuration.`,
+  );
 }

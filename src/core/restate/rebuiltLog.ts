@@ -7,8 +7,8 @@ import { membersOf, sealSystem, showsExistence, writeSystem } from './loglets.ts
 import type { ApplicationLoss } from './lossScan.ts';
 import {
   type ClusterNode,
+  type Loglet,
   type Problem,
-  type Replication,
   type Segment,
   toServerId,
   type Verdict,
@@ -99,10 +99,7 @@ export interface LogletAnswer {
 }
 
 /** The nodes that may hold copies of a loglet, and the number of copies of each record. */
-export interface LogletShape {
-  readonly nodeset: readonly number[];
-  readonly replication: Replication;
-}
+export type LogletShape = Pick<Loglet, 'nodeset' | 'replication'>;
 
 /** The conclusions from the answers about one loglet. Offsets begin at 1, and tails are exclusive. */
 export interface LogletStatus {

@@ -1,6 +1,6 @@
 import type { NodeIncarnation, SequencerStatus } from './evidence.ts';
 import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
-import type { Chains, Segment } from './values.ts';
+import { type Chains, listLoglets, type Segment } from './values.ts';
 
 /**
  * Lists the loglets that the cluster may be unable to complete because their sequencer is a guess. Before a record on
@@ -34,7 +34,7 @@ export function sequencersToCorrect(
   loglets: ReadonlySet<bigint>,
 ): Map<bigint, NodeIncarnation> {
   const corrections = new Map<bigint, NodeIncarnation>();
-  for (const [logletId, guess] of sequencersIn(chains)) {
+  for (const { logletId, sequencer: guess } of listLoglets(chains)) {
     const known = observed.flatMap((observed) =>
       observed.logletId === logletId && observed.sequencer !== undefined ? [observed.sequencer] : [],
     );
@@ -64,21 +64,11 @@ export function withSequencers(
 
 /** Whether these loglets have the same sequencers in `a` and `b`. A loglet that only one of them lists is ignored. */
 export function sameSequencers(a: Chains, b: Chains, loglets: ReadonlySet<bigint>): boolean {
-  const before = new Map(sequencersIn(a));
-  return sequencersIn(b).every(([logletId, sequencer]) => {
+  const before = new Map(listLoglets(a).map(({ logletId, sequencer }) => [logletId, sequencer]));
+  return listLoglets(b).every(({ logletId, sequencer }) => {
     const was = before.get(logletId);
     return was === undefined || !loglets.has(logletId) || isSame(was, sequencer);
   });
-}
-
-function sequencersIn({ logs }: Chains): [bigint, NodeIncarnation][] {
-  return [...logs.values()]
-    .flat()
-    .flatMap((segment) =>
-      segment.kind === 'replicated'
-        ? [[segment.logletId, segment.sequencer] as [bigint, NodeIncarnation]]
-        : [],
-    );
 }
 
 function isSame(a: NodeIncarnation, b: NodeIncarnation): boolean {

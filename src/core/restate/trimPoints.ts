@@ -1,8 +1,8 @@
-import type { Chains } from './values.ts';
+import { type Chains, listLoglets } from './values.ts';
 import { lastTrimmedLsn } from './workingCopies.ts';
 
-export function listLogletIds({ logs }: Chains): bigint[] {
-  return [...logs.values()].flat().flatMap((one) => (one.kind === 'replicated' ? one.logletId : []));
+export function listLogletIds(chains: Chains | undefined): bigint[] {
+  return listLoglets(chains).map(({ logletId }) => logletId);
 }
 
 /** The last trimmed LSN of each log, according to its chain and to these copies of its loglets. */

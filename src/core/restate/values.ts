@@ -112,9 +112,18 @@ export type Segment =
 
 export type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
 
+export function isReplicated(segment: Segment): segment is Loglet {
+  return segment.kind === 'replicated';
+}
+
+/** The replicated segments of all logs. */
+export function listLoglets(chains: Chains | undefined): Loglet[] {
+  return [...(chains?.logs.values() ?? [])].flat().filter(isReplicated);
+}
+
 /** The last replicated segment, which is the template for a new one. */
 export function lastReplicated(segments: readonly Segment[]): Loglet | undefined {
-  return segments.findLast((segment) => segment.kind === 'replicated');
+  return segments.findLast(isReplicated);
 }
 
 /** The register `bifrost_config`: the chains of all logs, by log id. Segments ascend by base. */
@@ -167,6 +176,10 @@ export interface Problem {
   readonly message: string;
   /** Sets of nodes. The problem would be settled if any one of these sets answered. */
   readonly wouldSettle?: readonly (readonly string[])[];
+}
+
+export function contradiction(message: string): Problem {
+  return { weighs: 'contradiction', message };
 }
 
 export type Verdict = 'proven' | 'unproven' | 'contradiction';

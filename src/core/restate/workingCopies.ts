@@ -19,14 +19,10 @@ export function judgeAppends(
   if (segment?.kind === 'other') return 'not examined';
   if (segment?.kind !== 'replicated' || last === 'sealed') return 'no';
   const storing = observed.flatMap(({ ident }) => (ident?.isStorageFailed ? [] : (ident?.node?.id ?? [])));
-  const suffice = (ids: readonly number[]): boolean =>
-    canWrite(
-      segment.replication,
-      membersOf(
-        segment.nodeset.filter((id) => ids.includes(id)),
-        nodes,
-      ),
-    );
+  const suffice = (ids: readonly number[]): boolean => {
+    const nodeset = segment.nodeset.filter((id) => ids.includes(id));
+    return canWrite(segment.replication, membersOf(nodeset, nodes));
+  };
   if (last === 'active' && suffice(storing)) return 'yes';
   const hidden = signsOfLife.map(({ nodeId }) => nodeId).filter((id) => segment.nodeset.includes(id));
   return hidden.length > 0 && suffice([...storing, ...hidden]) ? 'not examined' : 'no';

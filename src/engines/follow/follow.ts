@@ -174,13 +174,9 @@ export class Follower implements BackupFollower {
     if (health === 'ok') return this.alarms.clear(null, 'metaStoreDegraded');
     const silent = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
     const nonVoters = describeNonVoters({ kind: this.#deps.cluster.metaStore.description.kind, members });
-    if (silent.length === 0 && nonVoters !== undefined)
-      return this.alarms.raise('metaStoreDegraded', null, `The MetaStore is ${health}: ${nonVoters}`);
-    this.alarms.raise(
-      'metaStoreDegraded',
-      null,
-      `The MetaStore is ${health}: ${silent.join(', ')} ${inflect(silent.length, 'does', 'do')} not answer.`,
-    );
+    const unanswered = `${silent.join(', ')} ${inflect(silent.length, 'does', 'do')} not answer.`;
+    const reason = silent.length === 0 && nonVoters !== undefined ? nonVoters : unanswered;
+    this.alarms.raise('metaStoreDegraded', null, `The MetaStore is ${health}: ${reason}`);
   }
 
   /** A log that only the repository knows has lost its register. It is followed too, so that it raises an alarm. */

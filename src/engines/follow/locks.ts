@@ -11,16 +11,19 @@ const RETRY_MS = 60_000;
 
 /**
  * Extends the locks of the newest backup until the signal is aborted. A follower writes nothing for an unchanged chain or
- * register set, so their locks would otherwise end while they are still the newest backup.
+ * register set, so their locks would otherwise end while they are still the newest backup. Returns `undefined`
+ * if the repository has no Object Lock.
  */
-export function keepLocked(
-  { clock, alarms, extend }: { clock: Clock; alarms: Alarms; extend: () => Promise<void> },
+export function followLocks(
+  connection: AnyConnection,
+  { clock, alarms }: { readonly clock: Clock; readonly alarms: Alarms },
   signal: AbortSignal,
-): Promise<void> {
+): Promise<void> | undefined {
+  if (connection.config.repository?.retention === undefined) return undefined;
   return runTask(clock, signal, {
     round: async () => {
       const startedAt = clock.now();
-      await extend();
+      await extendLocks(connection, { coverMs: LOCK_LEAD_MS, skipsBatches: true });
       alarms.clear(null, 'lockFailing');
       return Math.max(RETRY_MS, RENEW_EVERY_MS - Math.abs(clock.now() - startedAt));
     },
@@ -29,15 +32,4 @@ export function keepLocked(
       return RETRY_MS;
     },
   });
-}
-
-/** Returns `undefined` if the repository has no Object Lock. */
-export function followLocks(
-  connection: AnyConnection,
-  deps: { readonly clock: Clock; readonly alarms: Alarms },
-  signal: AbortSignal,
-): Promise<void> | undefined {
-  if (connection.config.repository?.retention === undefined) return undefined;
-  const extend = () => extendLocks(connection, { coverMs: LOCK_LEAD_MS, skipsBatches: true });
-  return keepLocked({ ...deps, extend }, signal);
 }

@@ -1,6 +1,16 @@
 import { type Failure, isFailure } from '../../core/errors.ts';
-import type { Clock, Random } from '../../system/ports.ts';
+import type { Clock, Random, Reporter } from '../../system/ports.ts';
 import { backOffMs, jitter, rest } from '../../system/retry.ts';
+import type { Alarms } from './alarms.ts';
+import type { FollowEvent } from './status.ts';
+
+/** The means by which a task keeps its schedule and reports its results. */
+export interface TaskDeps {
+  readonly clock: Clock;
+  readonly reporter: Pick<Reporter, 'warn'>;
+  readonly alarms: Alarms;
+  readonly emit: (event: FollowEvent) => void;
+}
 
 /** A recurring task of `backup --follow`. `round` and `failed` return the time until the next round. */
 export interface Task {

@@ -1,11 +1,9 @@
 import { causeOf, ignorePortError, isFailure } from '../../core/errors.ts';
 import type { PointRef, RestorePoints } from '../../repository/restorePoints.ts';
 import { findRetentionClock } from '../../repository/retentionPolicy.ts';
-import type { Clock, Reporter } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
 import type { Limits } from '../retention.ts';
-import type { Alarms } from './alarms.ts';
-import { runTask } from './loop.ts';
+import { runTask, type TaskDeps } from './loop.ts';
 import type { FollowEvent } from './status.ts';
 
 interface KeeperOptions {
@@ -14,14 +12,10 @@ interface KeeperOptions {
   readonly limits: (cluster: string) => Promise<Limits>;
 }
 
-interface KeeperDeps {
+interface KeeperDeps extends TaskDeps {
   readonly points: RestorePoints;
   /** The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is created. */
   readonly cluster?: string;
-  readonly clock: Clock;
-  readonly reporter: Pick<Reporter, 'warn'>;
-  readonly alarms: Alarms;
-  readonly emit: (event: FollowEvent) => void;
   readonly make: () => Promise<Omit<Extract<FollowEvent, { event: 'restorePoint' }>, 'event' | 'deleted'>>;
   /** Deletes the data that only deleted points of this cluster needed. */
   readonly pruneData?: (cluster: string) => Promise<unknown>;

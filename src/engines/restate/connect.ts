@@ -74,8 +74,7 @@ function openCluster(config: RestateConfig, { resolve }: Platform): GrpcRestateC
     nodes: config.nodes,
     requestTimeoutMs: config.timeouts.requestMs,
     tls: credentialsIn(config.tls ?? {}),
-    ...omitUndefined({ dial: config.dial, resolve }),
-    ...(registers === undefined ? {} : { registers }),
+    ...omitUndefined({ dial: config.dial, resolve, registers }),
     ...(config.metaStore.kind === 'object-store' && { keepsObjects: true }),
   });
 }

@@ -62,16 +62,20 @@ export function encodeRegisters(set: RegisterSet): Record<string, z.infer<typeof
   );
 }
 
+export function decodeRegisters(registers: ReturnType<typeof encodeRegisters>): RegisterSet {
+  return new Map(
+    Object.entries(registers).map(([key, { version, bytes }]) => [
+      key,
+      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
+    ]),
+  );
+}
+
 export function decodeRegisterSet(bytes: Uint8Array): Decoded<RegisterSetDocument> {
   const decoded = decodeSigned(registerSetSchema, bytes);
   if (!decoded.ok) return decoded;
   const { engine, cluster, source, registers, takenAt, writtenBy, setDigest } = decoded.value;
-  const set = new Map(
-    Object.entries(registers).map(([key, { version, bytes: text }]) => [
-      key,
-      { version, bytes: new Uint8Array(Buffer.from(text, 'base64')) },
-    ]),
-  );
+  const set = decodeRegisters(registers);
   if (registerSetDigest(set) !== setDigest)
     return { ok: false, problem: 'Its registers do not match their digest.' };
   const owner = { name: cluster.name, fingerprint: BigInt(cluster.fingerprint) };

@@ -6,7 +6,7 @@ import { listed, type Repository, readObject } from '../repository.ts';
 import { decodeRegisterSet, encodeRegisterSet, type RegisterSetDocument } from './registerSet.ts';
 
 /** The cluster that the registers belong to, as the engine identifies it. */
-interface SetOwner {
+export interface SetOwner {
   readonly name: string;
   readonly fingerprint: bigint;
 }

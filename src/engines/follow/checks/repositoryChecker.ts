@@ -5,10 +5,9 @@ import {
   type KnownDamage,
   type ObjectProblem,
 } from '../../../repository/checks/knownDamage.ts';
-import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import type { Random } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
-import type { Alarms } from '../alarms.ts';
-import { runTask } from '../loop.ts';
+import { runTask, type TaskDeps } from '../loop.ts';
 import { ContentReader } from './contentReader.ts';
 import type { CountedRepository } from './countedRepository.ts';
 import type { Inspection, Inspector } from './inspection.ts';
@@ -31,13 +30,10 @@ export interface CheckStatus {
   readonly problemsTotal: number;
 }
 
-interface CheckerDeps {
+interface CheckerDeps extends Omit<TaskDeps, 'emit'> {
   /** The inspector must list through `counted.damage.intact`. */
   readonly counted: CountedRepository;
-  readonly clock: Clock;
   readonly random: Pick<Random, 'below'>;
-  readonly reporter: Pick<Reporter, 'warn'>;
-  readonly alarms: Alarms;
 }
 
 const EVERY_MS = 30_000;

@@ -1,24 +1,17 @@
-import { causeOf, isPortError } from '../../../core/errors.ts';
+import { causeOf, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { durationText } from '../../../core/text.ts';
 import type { CheckResults, TestRestore } from '../../../repository/checks/documents.ts';
-import type { Clock, Reporter } from '../../../system/ports.ts';
 import { rest } from '../../../system/retry.ts';
 import type { Exited } from '../../../system/subprocess.ts';
-import type { Alarms } from '../alarms.ts';
-import { runTask } from '../loop.ts';
-import type { FollowEvent } from '../status.ts';
+import { runTask, type TaskDeps } from '../loop.ts';
 
-interface RestorerDeps {
+interface RestorerDeps extends TaskDeps {
   /** Returns `undefined` while the follower does not know yet which cluster it follows. */
   readonly results: () => CheckResults<TestRestore> | undefined;
   /** Whether the follower has completed its first backup. */
   readonly isReady: () => Promise<boolean>;
   /** Runs one test in another process, which stores its own result. */
   readonly test: (signal: AbortSignal) => Promise<Exited>;
-  readonly clock: Clock;
-  readonly reporter: Pick<Reporter, 'warn'>;
-  readonly alarms: Alarms;
-  readonly emit: (event: FollowEvent) => void;
 }
 
 export interface TestSchedule {
@@ -86,10 +79,7 @@ export class TestRestorer {
     const problem = await this.#runTest(signal);
     if (signal.aborted) return 0;
     const failed = { ...this.#schedule, ok: false, startedAt, durationMs: clock.now() - startedAt };
-    const isStored = await this.#adopt(results).catch((error: unknown) => {
-      if (isPortError(error)) return false;
-      throw error;
-    });
+    const isStored = await ignorePortError(() => this.#adopt(results));
     const result = (isStored && this.#last) || { ...failed, problems: [problem] };
     emit({ event: 'testRestore', ...result });
     this.#show(result);

@@ -1,16 +1,11 @@
 import { PortError } from '../../../core/errors.ts';
-import type { History } from '../../../core/restate/history.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { steadyClock } from '../../../system/ports.ts';
-import { Archiver, type ArchiverDeps } from './archiver.ts';
+import { Archiver, type ArchiverDeps, type Round } from './archiver.ts';
 
-export interface ArchivedNow {
+/** The totals of all rounds of one call. */
+export interface ArchivedNow extends Pick<Round, 'history' | 'isNewHistory' | 'records' | 'storedBytes'> {
   readonly archive: RecordArchive;
-  readonly history: History;
-  /** Whether this call began the history. */
-  readonly isNewHistory: boolean;
-  readonly records: number;
-  readonly storedBytes: number;
 }
 
 /** Covers the election of a leader and the extension of its log. */

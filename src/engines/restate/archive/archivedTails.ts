@@ -27,9 +27,8 @@ export interface FoundTails {
 /** Finds the intact archived records that continue each log where its surviving records end. Changes nothing. */
 export async function findArchivedTails(search: TailSearch): Promise<FoundTails> {
   try {
-    const newest = (await search.archive.listNumbers()).at(-1);
-    if (newest === undefined) return { tails: new Map(), problems: [] };
-    return await searchHistory(search, await search.archive.open(newest));
+    const reader = await search.archive.openNewest();
+    return reader ? await searchHistory(search, reader) : { tails: new Map(), problems: [] };
   } catch (error) {
     if (!isPortError(error)) throw error;
     return { tails: new Map(), problems: [`The record archive could not be read: ${error.message}`] };
@@ -77,18 +76,9 @@ async function differsFromSurvivors(
       const offset = lsn - segment.base + 1n;
       const range = { logletId: segment.logletId, from: offset, to: offset };
       const [own] = (await ignorePortError(() => records.read(address, range)))?.records ?? [];
-      const createdAt = await ignorePortError(() => readCreationTime(reader, logId, lsn), 'corrupt');
+      const createdAt = await ignorePortError(() => reader.readCreationTime(logId, lsn), 'corrupt');
       if (own !== undefined && createdAt !== undefined) return own.createdAtNs !== createdAt;
     }
   }
   return false;
-}
-
-async function readCreationTime(
-  reader: HistoryReader,
-  logId: number,
-  lsn: bigint,
-): Promise<bigint | undefined> {
-  for await (const [record] of reader.read(logId, { from: lsn, to: lsn + 1n })) return record?.createdAt;
-  return undefined;
 }

@@ -1,4 +1,4 @@
-import { largest } from '../../../core/compare.ts';
+import { largest, sumBy } from '../../../core/compare.ts';
 import {
   findExtent,
   type History,
@@ -13,23 +13,17 @@ import { findEndByRecords } from '../../../repository/restate/records/moments.ts
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { encodeRun, type Run } from '../../../repository/restate/records/runs.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { Clock, Random, Reporter } from '../../../system/ports.ts';
-import type { ExpectedOwner } from '../backup/registerSets.ts';
+import type { Random, Reporter } from '../../../system/ports.ts';
 import { LargeRecordLane } from '../client/fabric/largeRecordLane.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { ArchiveClock } from './archiveClock.ts';
-import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
+import { type ClusterView, ClusterWatch, type WatchDeps } from './clusterWatch.ts';
 import { Compactor } from './compactor.ts';
 import { emptyExtent, type LogStep, LogTailer } from './logTailer.ts';
 
-export interface ArchiverDeps {
-  readonly cluster: Pick<
-    RestateCluster,
-    'observe' | 'observeNode' | 'identify' | 'readTime' | 'records' | 'copies'
-  >;
+export interface ArchiverDeps extends WatchDeps {
+  readonly cluster: WatchDeps['cluster'] & Pick<RestateCluster, 'readTime' | 'records' | 'copies'>;
   readonly repository: Repository;
-  readonly expected: ExpectedOwner;
-  readonly clock: Clock;
   readonly random: Pick<Random, 'ulid'>;
   readonly reporter: Pick<Reporter, 'warn'>;
 }
@@ -142,7 +136,7 @@ export class Archiver {
     return {
       history: session.writer.history,
       isNewHistory: false,
-      records: runs.reduce((sum, { from, to }) => sum + Number(to - from), 0),
+      records: sumBy(runs, ({ from, to }) => Number(to - from)),
       storedBytes,
       ...(storedBytes > 0 && completeUntil !== undefined && { completeUntil }),
       hasMore: reads.some(({ hasMore }) => hasMore),

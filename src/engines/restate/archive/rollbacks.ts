@@ -72,13 +72,12 @@ export class RollbackGuard {
   }
 
   async #readArchivedTime(archive: RecordArchive, logId: number, lsn: bigint): Promise<bigint | undefined> {
-    this.#history ??= openNewest(archive);
+    this.#history ??= archive.openNewest();
     const reader = await this.#history;
     const extent = reader && findExtent(reader.history, logId);
     if (reader === undefined || extent === undefined || lsn < extent.from || lsn >= extent.next)
       return undefined;
-    for await (const [record] of reader.read(logId, { from: lsn, to: lsn + 1n })) return record?.createdAt;
-    return undefined;
+    return await reader.readCreationTime(logId, lsn);
   }
 
   #readCreationTime(logId: number, lsn: bigint): Promise<bigint | 'none' | 'trimmed'> {
@@ -95,11 +94,6 @@ export class RollbackGuard {
       });
     });
   }
-}
-
-async function openNewest(archive: RecordArchive): Promise<HistoryReader | undefined> {
-  const newest = (await archive.listNumbers()).at(-1);
-  return newest === undefined ? undefined : await archive.open(newest);
 }
 
 export function staleSnapshotError(url: string, partitionId: number, lsn: bigint): DrError {

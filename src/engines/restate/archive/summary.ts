@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { positionSchema } from '../../../core/codec/common.ts';
-import { isFollowed } from '../../../core/restate/history.ts';
+import { isFollowed, type LogGap } from '../../../core/restate/history.ts';
 import { inflect } from '../../../core/text.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { ArchiveCheck } from '../../../repository/restate/records/check.ts';
@@ -51,11 +51,7 @@ export const archiveReportSchema = z.object({
 export type LogRange = z.output<typeof logRangeSchema>;
 export type ArchiveReport = z.output<typeof archiveReportSchema>;
 
-export function toLogRange({
-  logId,
-  from,
-  to,
-}: Omit<LogRange, 'logId'> & { readonly logId: number }): LogRange {
+export function toLogRange({ logId, from, to }: LogGap): LogRange {
   return { logId: String(logId), from, to };
 }
 

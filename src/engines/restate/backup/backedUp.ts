@@ -5,7 +5,7 @@ import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { mayBeTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import type { SetBackups, SetOwner } from '../../../repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { RestateDeps } from '../observe/observe.ts';
 import { decodeSet } from '../observe/observeLogs.ts';
@@ -75,13 +75,8 @@ export async function summarizeBackups(backups: SetBackups, fingerprint: bigint)
   };
 }
 
-export interface StoredCluster {
-  readonly fingerprint: bigint;
-  readonly name: string;
-}
-
 /** Lists the clusters in a repository that no restore has replaced. */
-export async function listCurrentClusters(backups: SetBackups): Promise<StoredCluster[]> {
+export async function listCurrentClusters(backups: SetBackups): Promise<SetOwner[]> {
   const all = await backups.clusters();
   const origins = await Promise.all(all.map((fingerprint) => readOrigin(backups.repository, fingerprint)));
   const current = all.filter((one) => origins.every((origin) => origin?.replaces !== String(one)));

@@ -1,5 +1,6 @@
 import { DrError } from '../../../core/errors.ts';
 import type { Repository } from '../../../repository/repository.ts';
+import { toArray } from '../../../system/concurrency.ts';
 import { decodeNewest, encodeAsNewest, type PartitionSnapshot } from '../format/partitionSnapshots.ts';
 
 const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
@@ -42,8 +43,7 @@ export async function beginWith(
   const bytes = await repository.get(key);
   if (bytes !== undefined) await repository.putIfAbsent(`${partitionId}/latest.${runId}.json`, bytes);
   if (snapshot === undefined) return await repository.delete(key);
-  const lists: string[] = [];
-  for await (const one of repository.list(`${partitionId}/latest.`)) lists.push(one);
+  const lists = await toArray(repository.list(`${partitionId}/latest.`));
   let problem = 'It does not exist.';
   // Try the current file first, then the copies that earlier restores saved, newest first.
   for (const one of lists.reverse()) {

@@ -1,10 +1,11 @@
 import { z } from 'zod';
 import { type Frozen, intervalSchema, logIdSchema, positionSchema } from '../../../core/codec/common.ts';
 import { type LogId, logId, type Position, type ServerId } from '../../../core/ids.ts';
-import type { RegisterSet } from '../../../core/registerSet.ts';
 import { logsAtPoint } from '../../../core/restate/atPoint.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
+import { listLogletIds } from '../../../core/restate/trimPoints.ts';
 import { toNodeId } from '../../../core/restate/values.ts';
+import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { decodeSet, observeLoglets } from '../observe/observeLogs.ts';
@@ -37,8 +38,7 @@ export async function askForCopies(
   const { chains, nodes } = setOf(point);
   if (chains === undefined || nodes === undefined) throw new Error(`restore point ${point.id} is incomplete`);
   const addresses = copies.map(({ address }) => address);
-  const segments = [...chains.logs.values()].flat();
-  const known = segments.flatMap((one) => (one.kind === 'replicated' ? [one.logletId] : []));
+  const known = listLogletIds(chains);
   const answers = await observeLoglets(cluster, addresses, {
     known,
     isWhole: true,
@@ -70,17 +70,8 @@ export function lackingText(logs: readonly HeldLog[]): string[] {
     );
 }
 
-export function registersOf({ registers }: UnwrittenPoint): RegisterSet {
-  return new Map(
-    Object.entries(registers).map(([key, { version, bytes }]) => [
-      key,
-      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
-    ]),
-  );
-}
-
 export function setOf(point: UnwrittenPoint): FoundSet {
-  return decodeSet('backup', `restore point ${point.name ?? point.id}`, registersOf(point)).set;
+  return decodeSet('backup', `restore point ${point.name ?? point.id}`, decodeRegisters(point.registers)).set;
 }
 
 /** The records that the volume copies hold, as stored in the journal. */

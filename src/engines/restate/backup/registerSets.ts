@@ -1,8 +1,9 @@
 import { z } from 'zod';
-import { DrError, isPortError, NOTHING_WRITTEN, refusal } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, NOTHING_WRITTEN, refusal } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
+import { listAnswered } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
-import { idOf, type SetBackups } from '../../../repository/restate/registerSets.ts';
+import { idOf, type SetBackups, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { mergeNewest, outdatedStore } from '../observe/observeLogs.ts';
@@ -54,7 +55,7 @@ export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
 
 /** All registers of a cluster, and the cluster that they belong to. */
 export interface TakenSet {
-  readonly owner: { readonly name: string; readonly fingerprint: bigint };
+  readonly owner: SetOwner;
   readonly source: 'store' | 'caches';
   readonly set: RegisterSet;
   /** The reason why the registers were not read from the store. */
@@ -86,18 +87,13 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
  */
 export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
   const observed = await cluster.observe();
-  let because = 'it is empty';
-  try {
-    const set = await cluster.registers.readAll();
-    const outdated = outdatedStore(new Map(Object.entries(listVersions(set))), observed);
-    if (set.has(NODES) && outdated === undefined) return { set, source: 'store' };
-    because = outdated ?? because;
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-    because = error.message;
-  }
-  const caches = observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
-  return { set: mergeNewest(caches), source: 'caches', because };
+  const set = await attempt(() => cluster.registers.readAll());
+  const problem = isPortError(set)
+    ? set.message
+    : outdatedStore(new Map(Object.entries(listVersions(set))), observed);
+  if (!isPortError(set) && set.has(NODES) && problem === undefined) return { set, source: 'store' };
+  const caches = listAnswered(observed).map((node) => node.caches);
+  return { set: mergeNewest(caches), source: 'caches', because: problem ?? 'it is empty' };
 }
 
 function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner' | 'set'> {

@@ -10,6 +10,7 @@ import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { socketPath } from '../../../config/restateAddresses.ts';
 import { NotOffered, PortError, type PortFailure } from '../../../core/errors.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
+import { toArray } from '../../../system/concurrency.ts';
 import { Dialer, type DialerOptions, type Endpoint } from './dialer.ts';
 import { type Method, reflect } from './reflection.ts';
 import { UncompressedReplies } from './uncompressedReplies.ts';
@@ -105,13 +106,9 @@ export class RestateClient {
       call.request ?? {},
       { deadline: this.#deadline(call.timeoutMs) },
     );
-    const replies: Reply[] = [];
-    try {
-      for await (const reply of stream) replies.push(reply as Reply);
-    } catch (error) {
+    return await toArray<Reply>(stream).catch((error: unknown) => {
       throw translate(subjectOf(address, call), error);
-    }
-    return replies;
+    });
   }
 
   /** The names in one enumeration of a node's API; none if its version lacks the enumeration. */

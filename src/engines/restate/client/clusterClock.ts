@@ -1,4 +1,5 @@
 import { ignorePortError, PortError } from '../../../core/errors.ts';
+import { listAnswered } from '../../../core/restate/evidence.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import { type Clock, steadyClock } from '../../../system/ports.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -80,11 +81,7 @@ export class ClusterClock implements Clock {
    */
   async read(addresses = this.#addresses): Promise<number> {
     const { cluster } = this.#deps;
-    this.#addresses =
-      addresses ??
-      (await cluster.observe()).flatMap(({ address, answer }) =>
-        answer.kind === 'answered' ? [address] : [],
-      );
+    this.#addresses = addresses ?? listAnswered(await cluster.observe()).map(({ address }) => address);
     const readings: Reading[] = [];
     const askedAt = this.monotonic();
     let onReading = (): void => {};

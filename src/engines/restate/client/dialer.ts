@@ -51,7 +51,7 @@ export interface HttpCall {
  */
 export class Dialer {
   readonly #options: DialerOptions;
-  readonly #routes: Map<string, string>;
+  readonly #routes: ReadonlyMap<string, string>;
   readonly #resolving = new Map<string, Promise<Endpoint>>();
   readonly #agents = new Map<string, Agent>();
 
@@ -65,10 +65,6 @@ export class Dialer {
   /** Returns the fixed route of an advertised address, if it has one. */
   route(address: string): string | undefined {
     return this.#routes.get(normalAddress(address));
-  }
-
-  addRoute(advertised: string, dialled: string): void {
-    this.#routes.set(normalAddress(advertised), normalAddress(dialled));
   }
 
   /** Concurrent calls share one resolution. Throws `PortError` `unavailable`, before anything has been sent. */

@@ -1,6 +1,6 @@
 import { tableFromIPC } from '@uwdata/flechette';
 import { omitUndefined } from '../../../core/compare.ts';
-import { ignorePortError, isPortError } from '../../../core/errors.ts';
+import { ignorePortError } from '../../../core/errors.ts';
 import type {
   NodeSettings,
   PartitionStatus,
@@ -29,15 +29,13 @@ export async function askTables(
   addresses: readonly string[],
   text: string,
 ): Promise<readonly Row[] | undefined> {
-  try {
+  return await ignorePortError(async () => {
     for await (const address of answering(client, addresses)) {
       const rows = await queryAt(client, address, text);
       if (rows !== undefined) return rows;
     }
-  } catch (error) {
-    if (!isPortError(error)) throw error;
-  }
-  return undefined;
+    return undefined;
+  });
 }
 
 /** Returns `undefined` if this node cannot answer. */
@@ -86,22 +84,21 @@ export async function readReplicas(query: Query): Promise<readonly ReplicaStatus
   return rows?.flatMap((row) => {
     const node = parseIncarnation(toText(row.gen_node_id));
     if (node === undefined) return [];
-    return [
-      {
-        partitionId: Number(row.partition_id),
-        node,
-        leads: toText(row.effective_mode).toLowerCase() === 'leader',
-        replay: toText(row.replay_status),
-        appliedLsn: toLsn(row.applied_log_lsn) ?? 0n,
-        ...omitUndefined({
-          durableLsn: toLsn(row.durable_log_lsn),
-          archivedLsn: toLsn(row.archived_log_lsn),
-          leaderEpoch: toLsn(row.leader_epoch),
-          schemaVersion: toVersion(row.applied_schema_version),
-          broken: toText(row.broken_reason) || undefined,
-        }),
-      },
-    ];
+    return {
+      partitionId: Number(row.partition_id),
+      node,
+      leads: toText(row.effective_mode).toLowerCase() === 'leader',
+      replay: toText(row.replay_status),
+      appliedLsn: toLsn(row.applied_log_lsn) ?? 0n,
+      ...omitUndefined({
+        durableLsn: toLsn(row.durable_log_lsn),
+        archivedLsn: toLsn(row.archived_log_lsn),
+        leaderEpoch: toLsn(row.leader_epoch),
+        schemaVersion:
+          typeof row.applied_schema_version === 'number' ? row.applied_schema_version : undefined,
+        broken: toText(row.broken_reason) || undefined,
+      }),
+    };
   });
 }
 
@@ -209,10 +206,6 @@ function toText(cell: unknown): string {
 
 function toLsn(cell: unknown): bigint | undefined {
   return typeof cell === 'bigint' || typeof cell === 'number' ? BigInt(cell) : undefined;
-}
-
-function toVersion(cell: unknown): number | undefined {
-  return typeof cell === 'number' ? cell : undefined;
 }
 
 function nodeNumber(text: string): number[] {

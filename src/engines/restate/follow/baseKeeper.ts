@@ -6,29 +6,23 @@ import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
 import { applyBranchesPrune, planBranchesPrune } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import type { Clock, Random, Reporter } from '../../../system/ports.ts';
+import type { Random, Reporter } from '../../../system/ports.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
-import type { Alarms } from '../../follow/alarms.ts';
-import { runTask } from '../../follow/loop.ts';
-import type { FollowEvent } from '../../follow/status.ts';
+import { runTask, type TaskDeps } from '../../follow/loop.ts';
 import { takeContinuedBase } from '../archive/continuedBase.ts';
 import type { BaseDeps } from '../backup/base.ts';
 import type { RecordFollower } from './recordFollower.ts';
 
-interface PrunerDeps {
-  readonly clock: Clock;
-  readonly reporter: Pick<Reporter, 'warn'>;
+interface PrunerDeps extends Pick<TaskDeps, 'clock' | 'reporter'> {
   /** The days of `repository.retention`. */
   readonly lockedDays: number | undefined;
   readonly backups: SetBackups;
 }
 
-interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps {
+interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps, TaskDeps {
   readonly records: Pick<RecordFollower, 'archive' | 'clock' | 'status' | 'requestHeartbeat'>;
   readonly random: Pick<Random, 'ulid'>;
   readonly reporter: Pick<Reporter, 'stage' | 'warn'>;
-  readonly alarms: Alarms;
-  readonly emit: (event: FollowEvent) => void;
 }
 
 export interface BaseSchedule {
@@ -88,10 +82,8 @@ export class BaseKeeper {
 
   async #takeIfDue(signal: AbortSignal): Promise<void> {
     const { records, random, alarms, emit } = this.#deps;
-    const {
-      archive,
-      status: { history },
-    } = records;
+    const { archive } = records;
+    const { history } = records.status;
     // A resumed history has not been compared with the cluster until this follower has added to it.
     const isCurrent = records.status.storedBytes > 0 && history?.completeUntil !== undefined;
     if (archive === undefined || history === undefined || !isCurrent || !this.#isDue(history)) return;
@@ -129,17 +121,13 @@ export class BaseKeeper {
 
   async #awaitArchive(at: number, signal: AbortSignal): Promise<History | undefined> {
     const { records, clock } = this.#deps;
+    const isReached = (history: History | undefined): boolean => (history?.completeUntil ?? 0) >= at;
     const read = (): History | undefined => {
       const { history } = records.status;
-      if ((history?.completeUntil ?? 0) < at) records.requestHeartbeat();
+      if (!isReached(history)) records.requestHeartbeat();
       return history;
     };
-    return await pollUntil(
-      clock,
-      { ...REACH, signal },
-      read,
-      (history) => (history?.completeUntil ?? 0) >= at,
-    );
+    return await pollUntil(clock, { ...REACH, signal }, read, isReached);
   }
 }
 

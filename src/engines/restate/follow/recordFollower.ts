@@ -3,9 +3,7 @@ import type { History } from '../../../core/restate/history.ts';
 import { durationText } from '../../../core/text.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { type Clock, MAX_SKEW_MS, steadyClock } from '../../../system/ports.ts';
-import type { Alarms } from '../../follow/alarms.ts';
-import { runTask } from '../../follow/loop.ts';
-import type { FollowEvent } from '../../follow/status.ts';
+import { runTask, type TaskDeps } from '../../follow/loop.ts';
 import { Archiver, type ArchiverDeps, type Round } from '../archive/archiver.ts';
 import { describeGaps, describeRollback, MAX_LAG_MS, toLogRange } from '../archive/summary.ts';
 import { RoundPacer } from './roundPacer.ts';
@@ -24,10 +22,7 @@ export interface RecordsStatus {
   readonly skewMs: number;
 }
 
-interface RecordFollowerDeps extends ArchiverDeps {
-  readonly alarms: Alarms;
-  readonly emit: (event: FollowEvent) => void;
-}
+type RecordFollowerDeps = ArchiverDeps & TaskDeps;
 
 const RETRY_MS = 1_000;
 /** A shorter failure, such as the restart of a single node, raises no alarm. */

@@ -1,22 +1,19 @@
 import { DrError, ignorePortError, isFailure } from '../../../core/errors.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
-import type { Clock } from '../../../system/ports.ts';
 import { Alarms } from '../../follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../../follow/follow.ts';
-import { runTask } from '../../follow/loop.ts';
-import type { AlarmKind, FollowEvent } from '../../follow/status.ts';
+import { runTask, type TaskDeps } from '../../follow/loop.ts';
+import type { AlarmKind } from '../../follow/status.ts';
 import { type SetBackupDeps, saveSet, type TakenSet, takeSet } from '../backup/registerSets.ts';
 
-interface FollowSetsDeps extends SetBackupDeps {
-  readonly clock: Clock;
+interface FollowSetsDeps extends SetBackupDeps, Pick<TaskDeps, 'clock' | 'emit'> {
   readonly checkMs: number;
   /**
    * Returns a text that changes with the versions of the registers that the nodes cache, if another task watches them
    * anyway. While it does not change, the metadata store is polled less often.
    */
   readonly cachedVersions?: (() => string | undefined) | undefined;
-  readonly emit: (event: FollowEvent) => void;
 }
 
 /** The interval for the registers that no node caches, the leader epochs and the rules, while nothing else changes. */

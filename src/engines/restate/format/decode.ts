@@ -47,7 +47,7 @@ function parseNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
       clusterName: raw.cluster_name,
       fingerprint: raw.cluster_fingerprint ?? 0n,
       features: raw.features ?? [],
-      nodes: raw.nodes.flatMap(([id, entry]) => toNode(id, entry)).sort((a, b) => a.id - b.id),
+      nodes: raw.nodes.flatMap(([id, entry]) => toNode(id, entry) ?? []).sort((a, b) => a.id - b.id),
       ...(removedIds.length > 0 && { removedIds }),
     };
   });
@@ -120,23 +120,21 @@ function decodeAs<Raw, T>(schema: z.ZodType<Raw>, bytes: Uint8Array, build: (raw
   return { ok: false, problem: firstProblem(parsed.error) };
 }
 
-function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][1]): ClusterNode[] {
-  if (typeof entry !== 'object' || entry === null || !('Node' in entry)) return [];
+function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][1]): ClusterNode | undefined {
+  if (typeof entry !== 'object' || entry === null || !('Node' in entry)) return undefined;
   const node = (entry as { Node: z.infer<typeof nodeSchema> }).Node;
-  return [
-    {
-      id,
-      name: node.name,
-      generation: node.current_generation.generation,
-      address: node.address,
-      location: node.location,
-      roles: node.roles,
-      // An unknown state is treated as the most cautious one: the node must be asked, but its answer proves nothing.
-      storageState: parseStorageState(node.log_server_config?.storage_state),
-      metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
-      ...(node.binary_version != null && { version: node.binary_version }),
-    },
-  ];
+  return {
+    id,
+    name: node.name,
+    generation: node.current_generation.generation,
+    address: node.address,
+    location: node.location,
+    roles: node.roles,
+    // An unknown state is treated as the most cautious one: the node must be asked, but its answer proves nothing.
+    storageState: parseStorageState(node.log_server_config?.storage_state),
+    metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
+    ...(node.binary_version != null && { version: node.binary_version }),
+  };
 }
 
 function parseStorageState(word: string | undefined): StorageState {

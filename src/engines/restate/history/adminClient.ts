@@ -31,7 +31,7 @@ export class AdminClient {
   static async open(cluster: RestateCluster): Promise<AdminClient> {
     const admins = await cluster.admins();
     const addresses = usableAdmins(admins);
-    if (addresses.length === 0) throw unavailable(describeUnusable(admins));
+    if (addresses.length === 0) throw adminUnavailable(describeUnusable(admins));
     return new AdminClient(cluster, addresses);
   }
 
@@ -51,7 +51,7 @@ export class AdminClient {
       return (reply as { rows: Row[] }).rows;
     } catch {
       // The parser's own message would quote the reply.
-      throw unavailable('the result of a query is incomplete');
+      throw adminUnavailable('the result of a query is incomplete');
     }
   }
 
@@ -69,7 +69,7 @@ export class AdminClient {
     const values = Object.fromEntries([...state].map(([name, value]) => [name, encodeBytes(value)]));
     const request = { object_key: key, scope, version, new_state: values };
     const { status } = await this.#post(`/services/${encodeURIComponent(service)}/state`, request, WRITE_MS);
-    if (status >= 500) throw unavailable(`a write was answered with status ${status}`);
+    if (status >= 500) throw adminUnavailable(`a write was answered with status ${status}`);
     return status < 300 ? 'accepted' : { rejectedWith: status };
   }
 
@@ -87,7 +87,7 @@ export class AdminClient {
         failure = `${address}: ${messageOf(error)}`;
       }
     }
-    throw unavailable(failure);
+    throw adminUnavailable(failure);
   }
 }
 
@@ -104,6 +104,6 @@ function readMessage(reply: string): string {
   }
 }
 
-function unavailable(message: string): PortError {
+export function adminUnavailable(message: string): PortError {
   return new PortError('unavailable', { subject: 'restate admin API', message });
 }

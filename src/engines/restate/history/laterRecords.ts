@@ -1,4 +1,4 @@
-import { attempt, DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
+import { attempt, ignoreDrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
 import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
 import type { StateReplay } from '../../../core/restate/objectHistory.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
@@ -13,15 +13,13 @@ type Deps = Pick<RestateConnection, 'cluster' | 'clock' | 'config' | 'reporter'>
 
 /** Reads the chains of the running cluster. Throws `E_WRONG_CLUSTER` if the addresses lead to another one. */
 export async function viewCluster({ cluster, clock, config }: Deps): Promise<ClusterView> {
-  try {
-    return await new ClusterWatch({ cluster, clock, expected: config.cluster }).poll();
-  } catch (error) {
-    if (!(error instanceof DrError && error.code === 'E_WRONG_CLUSTER')) throw error;
-    throw refusal('E_WRONG_CLUSTER', {
-      message: `The nodes do not belong to the cluster that ${config.file} describes.`,
-      hint: '`vlog-dr assess` shows which cluster they belong to.',
-    });
-  }
+  const watch = new ClusterWatch({ cluster, clock, expected: config.cluster });
+  const view = await ignoreDrError(() => watch.poll(), 'E_WRONG_CLUSTER');
+  if (view !== undefined) return view;
+  throw refusal('E_WRONG_CLUSTER', {
+    message: `The nodes do not belong to the cluster that ${config.file} describes.`,
+    hint: '`vlog-dr assess` shows which cluster they belong to.',
+  });
 }
 
 /** The next record to read in one log. */

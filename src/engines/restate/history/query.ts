@@ -1,4 +1,4 @@
-import { DrError } from '../../../core/errors.ts';
+import { ignoreDrError } from '../../../core/errors.ts';
 import type { AdminClient, Row } from './adminClient.ts';
 
 export interface QueryResult {
@@ -20,14 +20,8 @@ export async function runQuery(admin: AdminClient, sql: string): Promise<QueryRe
 
 /** The rows omit NULLs, so they show neither all columns nor their order. Only a `SELECT` can be described. */
 async function describeColumns(admin: AdminClient, sql: string): Promise<string[]> {
-  try {
-    return (await admin.query(`DESCRIBE ${sql}`)).flatMap(({ column_name: name }) =>
-      typeof name === 'string' ? [name] : [],
-    );
-  } catch (error) {
-    if (error instanceof DrError && error.code === 'E_USAGE') return [];
-    throw error;
-  }
+  const rows = (await ignoreDrError(() => admin.query(`DESCRIBE ${sql}`), 'E_USAGE')) ?? [];
+  return rows.map((row) => row.column_name).filter((name) => typeof name === 'string');
 }
 
 /** Keeps an integer as `bigint` only if a number cannot hold it. */

@@ -1,4 +1,4 @@
-import { DrError, PortError, refusal } from '../../../core/errors.ts';
+import { DrError, refusal } from '../../../core/errors.ts';
 import type { Call } from '../../../core/restate/objectHistory.ts';
 import {
   labelObject,
@@ -6,7 +6,7 @@ import {
   type ServiceState,
   toObjectId,
 } from '../../../core/restate/objectState.ts';
-import { type AdminClient, quoteSql, type Row } from './adminClient.ts';
+import { type AdminClient, adminUnavailable, quoteSql, type Row } from './adminClient.ts';
 
 /** Some of a service's objects: those that are listed, otherwise those of one scope, otherwise all. */
 export interface ObjectSelection {
@@ -95,9 +95,6 @@ async function queryTables(admin: AdminClient, sql: string): Promise<readonly Ro
     return await admin.query(sql);
   } catch (error) {
     if (!(error instanceof DrError && error.code === 'E_USAGE')) throw error;
-    throw new PortError('unavailable', {
-      subject: 'restate admin API',
-      message: String(error.context.reason),
-    });
+    throw adminUnavailable(String(error.context.reason));
   }
 }

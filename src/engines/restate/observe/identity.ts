@@ -1,3 +1,4 @@
+import { grouped } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
@@ -12,15 +13,13 @@ export function cachedNodes({ answer }: NodeEvidence): NodesConfiguration | unde
 
 /** Refuses to continue if the addresses lead to several clusters: a read could then go to one of them, and a write to another. */
 export function assertOneRestateCluster(observed: readonly NodeEvidence[]): void {
-  const addresses = new Map<bigint, string[]>();
-  for (const seen of observed) {
-    const fingerprint = cachedNodes(seen)?.fingerprint;
-    if (fingerprint) addresses.set(fingerprint, [...(addresses.get(fingerprint) ?? []), seen.address]);
-  }
-  if (addresses.size < 2) return;
-  const sides = [...addresses].map(([fingerprint, own]) => `fingerprint ${fingerprint} at ${own.join(', ')}`);
+  const clusters = grouped(observed, (node) => cachedNodes(node)?.fingerprint || undefined);
+  if (clusters.size < 2) return;
+  const sides = [...clusters].map(
+    ([fingerprint, own]) => `fingerprint ${fingerprint} at ${own.map(({ address }) => address).join(', ')}`,
+  );
   throw refusal('E_WRONG_CLUSTER', {
-    message: `The addresses lead to ${addresses.size} different clusters: ${sides.join('; ')}.`,
+    message: `The addresses lead to ${clusters.size} different clusters: ${sides.join('; ')}.`,
     hint: 'Stop the nodes of the cluster that you do not want to keep. `vlog-dr assess` shows which one the configuration names.',
   });
 }

@@ -1,6 +1,6 @@
 import { largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { listAnswered, listJoined, type NodeEvidence } from '../../../core/restate/evidence.ts';
 import { canWrite, membersOf } from '../../../core/restate/loglets.ts';
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import type { SignOfLife } from '../../../core/restate/signsOfLife.ts';
@@ -17,10 +17,7 @@ export interface LivenessDeps extends Pick<RestateCluster, 'copies' | 'settings'
 }
 
 /** A reachable node that has joined the cluster. */
-interface Witness {
-  readonly id: number;
-  readonly address: string;
-}
+type Witness = Pick<ClusterNode, 'id' | 'address'>;
 
 /**
  * Restate's failure detector notices a crash within two seconds by default. The extra time allows for a busy witness.
@@ -33,14 +30,10 @@ export async function findSignsOfLife(
   deps: LivenessDeps,
   observed: readonly NodeEvidence[],
 ): Promise<SignOfLife[]> {
-  const caches = observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
+  const caches = listAnswered(observed).map((node) => node.caches);
   const { nodes: configuration, chains } = decodeSet('cache', 'the nodes', mergeNewest(caches)).set;
   const nodes = configuration?.nodes ?? [];
-  const witnesses = observed.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' && answer.ident.node !== undefined
-      ? { id: answer.ident.node.id, address }
-      : [],
-  );
+  const witnesses = listJoined(observed);
   const answerOf = (node: ClusterNode) =>
     observed.find(({ address }) => sameAddress(address, node.address))?.answer;
   const unreachable = nodes.filter(

@@ -61,15 +61,13 @@ async function readNodeId(nodeDir: string): Promise<number | undefined> {
 }
 
 async function nodeMark(logStore: string): Promise<number | undefined> {
-  const files = await listOrEmpty(logStore);
+  const files = (await listOrEmpty(logStore)).filter((name) => /\.(log|sst)$/.test(name));
   const found = new Set<number>();
-  for (const file of files.filter((name) => /\.(log|sst)$/.test(name)).sort())
-    for await (const id of marksIn(join(logStore, file))) found.add(id);
+  for (const file of files.toSorted()) for await (const id of marksIn(join(logStore, file))) found.add(id);
   // The marker may be compressed. That happens in a write-ahead log if digits of the marker's date repeat, and in every
   // table file of Restate 1.6.
   if (found.size === 0)
-    for (const file of files.filter((name) => /\.(log|sst)$/.test(name)))
-      for (const id of await compressedMarksIn(join(logStore, file))) found.add(id);
+    for (const file of files) for (const id of await compressedMarksIn(join(logStore, file))) found.add(id);
   if (found.size <= 1) return [...found][0];
   throw new DrError('E_CORRUPT', {
     message: `${logStore} contains the markers of several nodes: ${[...found].join(' and ')}. It was not used or changed.`,

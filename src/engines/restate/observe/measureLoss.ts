@@ -1,6 +1,6 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import { isPortError } from '../../../core/errors.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import { withoutLost } from '../../../core/restate/giveUp.ts';
 import { type Cut, LossScan, type MeasuredLoss, type ScannedRecord } from '../../../core/restate/lossScan.ts';
 import { rebuildSet } from '../../../core/restate/rebuildSet.ts';
@@ -11,7 +11,7 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { type Loglet, PARTITIONS, type PartitionTable } from '../../../core/restate/values.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { type FoundTails, findArchivedTails } from '../archive/archivedTails.ts';
+import { type FoundTails, findArchivedTails, type TailSearch } from '../archive/archivedTails.ts';
 import type { RecordAccess, RestateCluster } from '../cluster.ts';
 import { decodeRecord } from '../format/envelope.ts';
 
@@ -22,12 +22,8 @@ const CHUNK = 2_000n;
 const ARCHIVE_CHUNK = 20_000n;
 const LOGS_AT_A_TIME = 4;
 
-export interface ScanInput {
-  readonly records: RecordAccess;
-  readonly stored: SetEvidence['stored'];
+export interface ScanInput extends Omit<TailSearch, 'archive' | 'ends'> {
   readonly partitions: PartitionTable['partitions'];
-  /** All logs, as they were before any was shortened. */
-  readonly logs: readonly RebuiltLog[];
   /** The first LSN that is given up, for each log that is shortened. */
   readonly ends: ReadonlyMap<number, bigint>;
   /** The records before those ends that come from the archive. */
@@ -197,17 +193,15 @@ class BackwardReader {
 
   async #readRange(address: string, range: Parameters<RecordAccess['read']>[1]): Promise<StoredRecord[]> {
     const records: StoredRecord[] = [];
-    try {
+    const failure = await attempt(async () => {
       for (let { from } = range; from <= range.to && !this.failures.has(address); ) {
         const batch = await this.#input.records.read(address, { ...range, from });
         records.push(...batch.records);
         if (batch.next <= from) break;
         from = batch.next;
       }
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      this.failures.set(address, error.message);
-    }
+    });
+    if (isPortError(failure)) this.failures.set(address, failure.message);
     return records;
   }
 }

@@ -3,7 +3,7 @@ import { normalAddress } from '../../../config/restateAddresses.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import type { NodeEvidence, NodeIdent } from '../../../core/restate/evidence.ts';
+import { listAnswered, type NodeEvidence, type NodeIdent } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../../core/restate/values.ts';
 import { type Call, classifyAccessFailure, type RestateClient } from '../client/client.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
@@ -50,9 +50,7 @@ export async function readIdent(client: RestateClient, address: string): Promise
     advertised: omitUndefined({ fabric: advertised(FABRIC), admin: advertised('admin-api-server') }),
     ...omitUndefined({ fabricSocket: socket?.address }),
     clusterName: reply.cluster_name,
-    ...(reply.node_id == null
-      ? {}
-      : { node: { id: reply.node_id.id, generation: reply.node_id.generation } }),
+    ...(reply.node_id && { node: { id: reply.node_id.id, generation: reply.node_id.generation } }),
     roles: reply.roles,
     metadataServer: reply.metadata_server_status.replace(/^MetadataServerStatus_/, ''),
     ...(reply.log_server_status?.endsWith('FAILSAFE') && { isStorageFailed: true }),
@@ -142,13 +140,12 @@ export function addressesIn(caches: RegisterSet): string[] {
 export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
   const advertised = new Map<string, string>();
   const answering = new Map<string, string>();
-  for (const { address, answer } of observed) {
-    if (answer.kind === 'silent') continue;
-    const decoded = decodedOrUndefined(answer.caches.get(NODES), decodeNodes);
+  for (const { address, ident, caches } of listAnswered(observed)) {
+    const decoded = decodedOrUndefined(caches.get(NODES), decodeNodes);
     if (decoded === undefined) continue;
     const { fingerprint, nodes } = decoded;
     for (const node of nodes) advertised.set(normalAddress(node.address), `${fingerprint} ${node.id}`);
-    if (answer.ident.node !== undefined) answering.set(address, `${fingerprint} ${answer.ident.node.id}`);
+    if (ident.node !== undefined) answering.set(address, `${fingerprint} ${ident.node.id}`);
   }
   const retained = new Map<string, string>();
   // Keep each node's first address, so that the choice is stable. Configured addresses come first.
@@ -167,9 +164,7 @@ export function withoutFormerAddresses(
   observed: readonly NodeEvidence[],
   names: ReadonlyMap<string, string>,
 ): NodeEvidence[] {
-  const answers = observed.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' ? { name: names.get(address), ...answer } : [],
-  );
+  const answers = listAnswered(observed).map((node) => ({ ...node, name: names.get(node.address) }));
   const listed = answers.flatMap(
     ({ caches }) => decodedOrUndefined(caches.get(NODES), decodeNodes)?.nodes ?? [],
   );

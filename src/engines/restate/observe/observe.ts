@@ -110,7 +110,7 @@ export async function observeRestate(
     cluster.signsOfLife(nodes),
   ]);
   const { locations, controlledBy } = processControl;
-  const observed = describeNodes({ nodes, locations, markers, stated: extra.stated.nodes });
+  const observed = describeNodes(nodes, locations, markers, extra.stated.nodes);
   const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, observed)];
   const configured = { name: deps.name, ...omitUndefined({ fingerprint: deps.fingerprint }) };
   const marked = markers.map(({ place, marker }) => ({ place, marker }));
@@ -284,13 +284,12 @@ async function observeMarkers(
   return { markers: [...found.flat(), ...named], unreadable: unreadable.sort() };
 }
 
-function describeNodes(found: {
-  readonly nodes: readonly NodeEvidence[];
-  readonly locations: readonly NodeLocation[];
-  readonly markers: readonly FoundMarker[];
-  readonly stated: RestateExtra['stated']['nodes'];
-}): ObservedNode[] {
-  const { nodes, locations, markers, stated } = found;
+function describeNodes(
+  nodes: readonly NodeEvidence[],
+  locations: readonly NodeLocation[],
+  markers: readonly FoundMarker[],
+  stated: RestateExtra['stated']['nodes'],
+): ObservedNode[] {
   const observed = nodes.map(({ address, answer }): ObservedNode => {
     const node = locations.find((one) => sameAddress(one.address, address));
     const marker = markers.find(
@@ -321,4 +320,13 @@ function cachesOf(nodes: readonly NodeEvidence[], observed: readonly ObservedNod
 export interface RestateContext {
   readonly deps: RestateDeps;
   readonly clock: Clock;
+}
+
+/** Like `cluster.observe`, but also asks the configured nodes that the cluster does not know. */
+export async function observeAllNodes({ cluster, processControl }: RestateDeps): Promise<NodeEvidence[]> {
+  const known = await cluster.observe();
+  const unlisted = processControl.locations.filter(
+    (location) => !known.some(({ address }) => sameAddress(address, location.address)),
+  );
+  return [...known, ...(await Promise.all(unlisted.map(({ address }) => cluster.observeNode(address))))];
 }

@@ -3,10 +3,11 @@ import { largest, omitUndefined } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import type { NodeEvidence } from '../../../core/restate/evidence.ts';
+import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.ts';
 import { nextToAsk } from '../../../core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
+import { listLogletIds } from '../../../core/restate/trimPoints.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
@@ -60,7 +61,7 @@ export function outdatedStore(
   versions: ReadonlyMap<string, number>,
   nodes: readonly NodeEvidence[],
 ): string | undefined {
-  const caches = nodes.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.caches] : []));
+  const caches = listAnswered(nodes).map((node) => node.caches);
   const older = [...mergeNewest(caches)].flatMap(([key, { version }]) => {
     const there = versions.get(key) ?? 0;
     if (there >= version) return [];
@@ -79,14 +80,13 @@ export function mergeNewest(sets: readonly RegisterSet[]): RegisterSet {
 }
 
 export function logServersIn(nodes: readonly NodeEvidence[]): string[] {
-  return nodes.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' && answer.ident.roles.includes('log-server') ? [address] : [],
+  return listAnswered(nodes).flatMap(({ address, ident }) =>
+    ident.roles.includes('log-server') ? address : [],
   );
 }
 
 export function logletsIn(sets: readonly FoundSet[]): bigint[] {
-  const segments = sets.flatMap(({ chains }) => [...(chains?.logs.values() ?? [])].flat());
-  return segments.flatMap((segment) => (segment.kind === 'replicated' ? [segment.logletId] : []));
+  return sets.flatMap(({ chains }) => listLogletIds(chains));
 }
 
 export type LogletReader = Pick<RestateCluster, 'copies' | 'digest'>;

@@ -11,7 +11,13 @@ import type { BackedUp } from '../backup/backedUp.ts';
 import type { NodeLocation } from '../cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { cachedNodes } from './identity.ts';
-import { detectStoreKind, isOfAnother, observeRestate, type RestateDeps } from './observe.ts';
+import {
+  detectStoreKind,
+  isOfAnother,
+  observeAllNodes,
+  observeRestate,
+  type RestateDeps,
+} from './observe.ts';
 import { decodeSet, logletsIn } from './observeLogs.ts';
 
 interface Search {
@@ -24,13 +30,7 @@ interface Search {
 /** Examines what the nodes still hold of a backed-up cluster. Changes nothing. */
 export async function observeRemains(search: Search): Promise<Remains> {
   const { deps, backedUp } = search;
-  const { cluster, processControl } = deps;
-  const known = await cluster.observe();
-  const unlisted = processControl.locations.filter(
-    (location) => !known.some(({ address }) => sameAddress(address, location.address)),
-  );
-  const more = await Promise.all(unlisted.map(({ address }) => cluster.observeNode(address)));
-  const nodes = await Promise.all([...known, ...more].map((node) => examineNode(search, node)));
+  const nodes = await Promise.all((await observeAllNodes(deps)).map((node) => examineNode(search, node)));
   const isComparable =
     nodes.some(({ holds }) => holds === 'this cluster') && nodes.every(({ other }) => other === undefined);
   return {

@@ -3,7 +3,7 @@ import type { NodeEvidence, ScatteredCopy, SequencerStatus } from '../../../core
 import { makeLogletId, splitLogletId } from '../../../core/restate/loglets.ts';
 import type { StoredLoglet } from '../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { lastReplicated } from '../../../core/restate/values.ts';
+import { isReplicated, lastReplicated } from '../../../core/restate/values.ts';
 import { cachedNodes } from './identity.ts';
 import { type LogletReader, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 
@@ -30,11 +30,8 @@ export async function observeLogletsRoutinely(
   const { nodes, sets } = evidence;
   const lasts = await askAll(cluster, logServersIn(nodes), listLastLoglets(sets));
   const history = new History(sets);
-  const sealedLogs = new Set(
-    [...lasts.values()]
-      .flat()
-      .flatMap(({ sealed, logletId }) => (sealed ? splitLogletId(logletId).logId : [])),
-  );
+  const sealed = [...lasts.values()].flat().filter((copy) => copy.sealed);
+  const sealedLogs = new Set(sealed.map(({ logletId }) => splitLogletId(logletId).logId));
   // A log whose last loglet is sealed may have got its next loglet after the list was made.
   const isCurrent = ({ logletId }: ScatteredCopy): boolean =>
     history.isClosed(logletId) || !sealedLogs.has(splitLogletId(logletId).logId);
@@ -109,8 +106,7 @@ class History {
       this.#ends.set(logId, Math.min(...ends));
     }
     for (const [logId, segments] of copies.flatMap(({ logs }) => [...logs]))
-      for (const segment of segments) {
-        if (segment.kind !== 'replicated') continue;
+      for (const segment of segments.filter(isReplicated)) {
         const logletId = makeLogletId(logId, segment.index);
         this.#nodesets.set(logletId, new Set([...(this.#nodesets.get(logletId) ?? []), ...segment.nodeset]));
       }

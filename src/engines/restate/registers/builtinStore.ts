@@ -126,17 +126,10 @@ export class BuiltinStore extends NodeRegisters {
     const nodes = set.get(NODES);
     const ours = decodedOrUndefined(nodes, decodeNodes);
     if (nodes === undefined || ours === undefined)
-      throw new PortError('corrupt', {
-        subject: 'restate fill',
-        message: `there is no valid ${NODES} register to provision the store with`,
-      });
+      throw cannotFill('corrupt', `there is no valid ${NODES} register to provision the store with`);
     const there = await ignorePortError(() => this.get(NODES), 'unavailable');
     if (decodedOrUndefined(there, decodeNodes)?.fingerprint === ours.fingerprint) return;
-    if (there !== undefined)
-      throw new PortError('conflict', {
-        subject: 'restate fill',
-        message: 'the store already belongs to another cluster',
-      });
+    if (there !== undefined) throw cannotFill('conflict', 'the store already belongs to another cluster');
     await this.#provisionOneOf(nodes, ours);
   }
 
@@ -149,13 +142,14 @@ export class BuiltinStore extends NodeRegisters {
     const asked = await this.#statuses([...new Set([...oldestFirst, ...this.addresses()])]);
     const first = asked.find(({ reply }) => reply?.status === 'AWAITING_PROVISIONING');
     if (first === undefined)
-      throw new PortError('unavailable', {
-        subject: 'restate fill',
-        message: 'no node is waiting for a metadata store to be provisioned',
-      });
+      throw cannotFill('unavailable', 'no node is waiting for a metadata store to be provisioned');
     const request = { nodes_configuration: Buffer.from(nodes.bytes) };
     await this.client.ask(first.address, { method: `${SERVER}/Provision`, request, changes: true });
   }
+}
+
+function cannotFill(failure: PortError['failure'], message: string): PortError {
+  return new PortError(failure, { subject: 'restate fill', message });
 }
 
 /** Whether a majority of the members is running, or is still opening its part of the store. */

@@ -11,8 +11,7 @@ import type { askTables } from '../client/sql.ts';
 import type { AdminStatus } from '../cluster.ts';
 
 /** A node under load, or a partition that is changing its leader, is retried before it counts as unresponsive. */
-const TRIES = 3;
-const PAUSE_MS = 1_000;
+const RETRYING = { attempts: 3, everyMs: 1_000 };
 
 /** The information needed to call a partition. It is shared by all partitions. */
 export interface ClientView {
@@ -52,12 +51,7 @@ export async function askAsClient(
     }
     return last;
   };
-  return await pollUntil(
-    systemClock,
-    { attempts: TRIES, everyMs: PAUSE_MS },
-    ask,
-    ({ state }) => state !== 'no',
-  );
+  return await pollUntil(systemClock, RETRYING, ask, ({ state }) => state !== 'no');
 }
 
 const UNREACHABLE = [...NOT_SENT, 'ECONNRESET', 'UND_ERR_SOCKET'];

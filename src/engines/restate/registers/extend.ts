@@ -1,4 +1,5 @@
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import { listJoined } from '../../../core/restate/evidence.ts';
 import {
   CHAINS,
   type ClusterNode,
@@ -59,9 +60,7 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
   const end = chain.at(-1);
   const last = lastReplicated(chain);
   if (last === undefined || end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent)) return;
-  const answering = new Set(
-    observed.flatMap(({ answer }) => (answer.kind === 'answered' ? [answer.ident.node?.id] : [])),
-  );
+  const answering = new Set(listJoined(observed).map(({ id }) => id));
   await extendLike(cluster, { logId, last, nodes: known.nodes.filter(({ id }) => answering.has(id)) });
 }
 

@@ -20,10 +20,8 @@ export async function patchRegister(
     const current = await registers.get(key);
     if (current !== undefined) {
       const version = Math.max(current.version + 1, lowestVersion);
-      const put = await registers.compareAndSet(key, current.version, {
-        version,
-        bytes: change(current.bytes, version),
-      });
+      const bytes = change(current.bytes, version);
+      const put = await registers.compareAndSet(key, current.version, { version, bytes });
       if (put.outcome === 'installed') return;
     }
     throw new PortError('conflict', {

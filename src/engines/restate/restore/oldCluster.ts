@@ -1,4 +1,4 @@
-import { DrError } from '../../../core/errors.ts';
+import { ignoreDrError } from '../../../core/errors.ts';
 import type { ClusterSign } from '../../../core/restate/clusterSigns.ts';
 import { isFollowed } from '../../../core/restate/history.ts';
 import { NODES } from '../../../core/restate/values.ts';
@@ -69,13 +69,8 @@ export async function askNodes(
   const observed = await Promise.all([...addresses].map((address) => deps.cluster.observeNode(address)));
   const answering = observed.find((node) => cachedNodes(node)?.fingerprint === fingerprint);
   const found = answering ?? observed.find(({ answer }) => answer.kind === 'silent' && answer.accessFailure);
-  return (
-    found && {
-      fingerprint: String(fingerprint),
-      sign: answering ? 'answers' : 'rejects',
-      address: found.address,
-    }
-  );
+  const sign = answering ? 'answers' : 'rejects';
+  return found && { fingerprint: String(fingerprint), sign, address: found.address };
 }
 
 async function findAddresses(
@@ -98,14 +93,11 @@ async function listRelated(
 ): Promise<bigint[]> {
   const unlisted = partitionSnapshots === undefined ? [] : await listUnlisted(partitionSnapshots);
   const origins: Origin[] = [];
-  for (const fingerprint of new Set([...roots, ...(await backups.clusters()), ...unlisted]))
-    try {
-      const origin = await readOrigin(backups.repository, fingerprint);
-      if (origin !== undefined) origins.push(origin);
-    } catch (error) {
-      // The damaged origin of another cluster must not prevent this restore.
-      if (!(error instanceof DrError && error.code === 'E_BAD_SNAPSHOT')) throw error;
-    }
+  for (const fingerprint of new Set([...roots, ...(await backups.clusters()), ...unlisted])) {
+    // The damaged origin of another cluster must not prevent this restore.
+    const origin = await ignoreDrError(() => readOrigin(backups.repository, fingerprint), 'E_BAD_SNAPSHOT');
+    if (origin !== undefined) origins.push(origin);
+  }
   const related = new Set(roots);
   // A set's iterator also visits the elements that are added on the way.
   for (const fingerprint of related)

@@ -1,16 +1,14 @@
 import type { Capabilities, Requirements } from '../../../core/restate/compatibility.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-
-/** The first byte of a register in the compact encoding, which is bilrost compressed with Zstandard. */
-const COMPACT = 8;
+import { COMPRESSED_BILROST } from '../format/services.ts';
 
 /** Every base holds the nodes configuration, in which Restate records the features and the version of each node. */
 export function readRequirements({ nodes, registers }: FoundSet): Requirements {
   return {
     versions: [...new Set(nodes?.nodes.flatMap(({ version }) => version ?? []))].sort(),
     features: nodes?.features ?? [],
-    hasCompactSchema: registers.get(SCHEMA)?.bytes[0] === COMPACT,
+    hasCompactSchema: registers.get(SCHEMA)?.bytes[0] === COMPRESSED_BILROST,
   };
 }
 

@@ -115,13 +115,11 @@ export class Scan {
 
   /** Checks that every deployment to which the cut pins an invocation is present, or was removed before the cut. */
   async #findInForce(ends: Cut['ends']): Promise<InForce> {
-    for (
-      let pin = this.#services.findUnexplainedPin(ends);
-      pin;
-      pin = this.#services.findUnexplainedPin(ends)
-    )
+    for (;;) {
+      const pin = this.#services.findUnexplainedPin(ends);
+      if (pin === undefined) return this.#services.findInForce(ends);
       await this.#explain(pin);
-    return this.#services.findInForce(ends);
+    }
   }
 
   async #explain(pin: Pin): Promise<void> {

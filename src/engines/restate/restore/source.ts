@@ -7,6 +7,7 @@ import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { type BaseRef, type Bases, listChunks } from '../../../repository/restate/bases/bases.ts';
 import { type Base, type BaseLog, listFiles } from '../../../repository/restate/bases/format.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
+import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
@@ -49,8 +50,12 @@ export function describeDamage({ key, problem }: { readonly key: string; readonl
 export async function readBase(bases: Bases, ref: BaseRef): Promise<Base> {
   const item = await bases.read(ref);
   if ('base' in item) return item.base;
-  const { key, message } = describeDamage({ key: ref.key, problem: item.problem });
-  throw new DrError('E_BAD_DATA', { message, context: { key } });
+  throw unusable(ref.key, item.problem);
+}
+
+/** Creates an error that `toDamage` accepts. */
+function unusable(key: string, problem: string): DrError {
+  return new DrError('E_BAD_DATA', { message: describeDamage({ key, problem }).message, context: { key } });
 }
 
 /** Yields the records of a log from `start` up to `end`, which must not be below the base's own end. */
@@ -66,11 +71,7 @@ export async function* readRecords(
   const from = log.records === undefined ? start : largest(start, log.end);
   if (from >= end) return;
   if (archive !== undefined) return yield* archive.read(log.logId, { from, to: end });
-  const { key } = bases.refOf(base);
-  throw new DrError('E_BAD_DATA', {
-    message: `${key} cannot be used. The record archive does not cover the time at which it was taken.`,
-    context: { key },
-  });
+  throw unusable(bases.refOf(base).key, 'The record archive does not cover the time at which it was taken.');
 }
 
 /** Reads one record from the base or from the archive. It may be older than the base's snapshot. */
@@ -110,10 +111,7 @@ export function checkChunks({ bases, base }: Source, progress: Progress): Promis
  */
 export async function checkAllButSnapshots({ bases, base }: Source): Promise<number> {
   const [missing] = await bases.findMissingChunks(base);
-  if (missing !== undefined) {
-    const { key, message } = describeDamage({ key: missing, problem: 'It is missing.' });
-    throw new DrError('E_BAD_DATA', { message, context: { key } });
-  }
+  if (missing !== undefined) throw unusable(missing, 'It is missing.');
   const sizes = await TaskPool.each(
     base.logs.flatMap(({ records = [] }) => records),
     CHUNKS_AT_A_TIME,
@@ -123,12 +121,7 @@ export async function checkAllButSnapshots({ bases, base }: Source): Promise<num
 }
 
 export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterSet {
-  return new Map(
-    Object.entries(registers).map(([key, { version, bytes }]) => [
-      key,
-      { version, bytes: new Uint8Array(Buffer.from(bytes, 'base64')) },
-    ]),
-  );
+  return decodeRegisters(registers);
 }
 
 /** Returns the base's registers, with the deployments and rules that these records contain. */
@@ -159,11 +152,7 @@ export async function readRegistersFromBackup(
   const registers = new Map(listRegisters(base));
   const ref = (await backups.list(BigInt(base.cluster.fingerprint))).find((one) => one.key === key);
   const item = ref === undefined ? { problem: 'It is missing.' } : await backups.read(ref);
-  if ('problem' in item)
-    throw new DrError('E_BAD_DATA', {
-      message: describeDamage({ key, problem: item.problem }).message,
-      context: { key },
-    });
+  if ('problem' in item) throw unusable(key, item.problem);
   for (const name of [SCHEMA, RULES]) {
     const later = item.document.set.get(name);
     if (later !== undefined && later.version > (registers.get(name)?.version ?? 0))

@@ -1,6 +1,7 @@
 import { openSandbox, urlOf } from '../../sandbox/layout.ts';
 import { query } from '../../sandbox/restate/http.ts';
 import type { RestateScenario, RestateScene } from '../scenario.ts';
+import { onCluster } from './restate.ts';
 
 const COUNTERS = Array.from({ length: 20 }, (_, index) => `r${index}`);
 const START = 3;
@@ -10,14 +11,12 @@ const USED_AGAIN = COUNTERS.slice(6, 12);
 const POINT = 'before-release';
 
 export const restateBadRelease: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'stale'),
   name: 'restate-bad-release',
   title: 'Restate: a bad release has damaged some objects',
   about:
     'A release resets some counters, and is then replaced. The damaged counters are put back while payments continue, except for those that were used again.',
   playbook: 'restate-bad-release',
-  cluster: { metaStores: ['builtin'], backup: 'stale' },
-  callers: 'call on',
   prepare: async (scene, { runner }) => {
     for (let round = 0; round < START; round += 1) await addTo(scene, COUNTERS);
     await runner.run(['restore-point', 'create', '--name', POINT]);

@@ -15,21 +15,23 @@ import { PROVEN } from '../truth.ts';
  */
 const UNTOLD = { verdict: 'unproven', loss: 'none' } as const;
 
-function accepted(step: string, ...what: string[]): Record<string, string> {
-  return Object.fromEntries(
-    what.map((one) => [`${step}.accept-unproven.${one}`, `accept-unproven ${one}`] as const),
-  );
+/** The usual setting of a Restate drill: one kind of metadata store, and calls that continue during the disaster. */
+export function onCluster(store: 'builtin' | 'etcd', backup: RestateScenario['cluster']['backup']) {
+  return { engine: 'restate', cluster: { metaStores: [store], backup }, callers: 'call on' } as const;
+}
+
+/** The answers that give one kind of consent at a step, for each of the subjects. */
+export function consents(step: string, kind: string, subjects: readonly string[]): Record<string, string> {
+  return Object.fromEntries(subjects.map((one) => [`${step}.${kind}.${one}`, `${kind} ${one}`]));
 }
 
 export const restateLostMetadata: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'none'),
   name: 'restate-lost-metadata',
   title: "Restate: the nodes' own metadata store loses its majority",
   about:
     'Two of three nodes are restarted without their part of the metadata store. The third one still has the chains in memory.',
   playbook: 'restate-metadata-lost',
-  cluster: { metaStores: ['builtin'], backup: 'none' },
-  callers: 'call on',
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: false, keep: 1 });
     return `${lost.join(' and ')} restarted with empty metadata directories`;
@@ -42,14 +44,12 @@ export const restateLostMetadata: RestateScenario = {
 };
 
 export const restateLostEtcd: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('etcd', 'none'),
   name: 'restate-lost-etcd',
   title: 'Restate: its etcd is lost, with all data',
   about:
     'All three members are lost while calls continue. The metadata is rebuilt in an empty etcd from the caches of the nodes.',
   playbook: 'restate-etcd-lost',
-  cluster: { metaStores: ['etcd'], backup: 'none' },
-  callers: 'call on',
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: true, keep: 0 });
     return `${lost.join(', ')} of the etcd killed, their data deleted`;
@@ -59,14 +59,12 @@ export const restateLostEtcd: RestateScenario = {
 };
 
 export const restateNaiveProvision: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'none'),
   name: 'restate-naive-provision',
   title: 'Restate: everything is restarted without metadata, and the nodes ask to be provisioned',
   about:
     'No node has the metadata in its cache, and there is no backup. `restatectl provision` is not run, and the chains are rebuilt from the log-servers alone.',
   playbook: 'restate-awaiting-provisioning',
-  cluster: { metaStores: ['builtin'], backup: 'none' },
-  callers: 'call on',
   // Invocations in flight stay pinned to deployments that were lost.
   mayStrandInvocations: true,
   disaster: async (scene) => {
@@ -77,7 +75,7 @@ export const restateNaiveProvision: RestateScenario = {
     provision: 'recover',
     replication: '2',
     'rebuild-blind': 'wait',
-    ...accepted('rebuild-blind', ...logs, 'cluster'),
+    ...consents('rebuild-blind', 'accept-unproven', [...logs, 'cluster']),
     deployments: 'wait',
   }),
   byHand: (scene) => scene.bank.redeploy(),
@@ -85,28 +83,28 @@ export const restateNaiveProvision: RestateScenario = {
 };
 
 export const restateStaleBackup: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'stale'),
   name: 'restate-stale-backup',
   title: 'Restate: everything is restarted without metadata, and the backup is old',
   about:
     'No node has the metadata in its cache. The backup lacks the last segments of every log, which are recovered from the log-servers.',
   playbook: 'restate-awaiting-provisioning',
-  cluster: { metaStores: ['builtin'], backup: 'stale' },
-  callers: 'call on',
   disaster: restateNaiveProvision.disaster,
-  answers: async ({ logs }) => ({ provision: 'recover', rebuild: 'wait', ...accepted('rebuild', ...logs) }),
+  answers: async ({ logs }) => ({
+    provision: 'recover',
+    rebuild: 'wait',
+    ...consents('rebuild', 'accept-unproven', logs),
+  }),
   expect: UNTOLD,
 };
 
 export const restateSilentLogServers: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('etcd', 'none'),
   name: 'restate-silent-logservers',
   title: 'Restate: two of three log-servers are unreachable, and then return',
   about:
     'Only the unreachable nodes know where the logs end. The playbook waits for them, and nothing is lost.',
   playbook: 'restate-logserver-lost',
-  cluster: { metaStores: ['etcd'], backup: 'none' },
-  callers: 'call on',
   disaster: async (scene) => {
     const [first = '', second = ''] = scene.nodes;
     await scene.kill(first, second);
@@ -119,14 +117,12 @@ export const restateSilentLogServers: RestateScenario = {
 const MISSED_PAYMENTS = 10;
 
 export const restateLostLogServers: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('etcd', 'none'),
   name: 'restate-lost-logservers',
   title: 'Restate: two of three log-servers are permanently lost',
   about:
     'The surviving node was down for a while and lacks some records, so partitions are rolled back. The plan states the loss, and new work must not be affected.',
   playbook: 'restate-logserver-lost',
-  cluster: { metaStores: ['etcd'], backup: 'none' },
-  callers: 'call on',
   mayStrandInvocations: true,
   prepare: async (scene) => {
     const { app, bank, cluster, nodes } = scene;
@@ -144,15 +140,12 @@ export const restateLostLogServers: RestateScenario = {
     await scene.kill(...lost);
     return `${lost.join(' and ')} killed`;
   },
-  answers: async (scene) => {
-    const lost = await silent(scene);
-    return {
-      back: 'gone',
-      'give-up': 'wait',
-      ...Object.fromEntries(lost.map((name) => [`give-up.lost.${name}`, `lost ${name}`])),
-      ...Object.fromEntries(scene.logs.map((log) => [`give-up.accept-loss.${log}`, `accept-loss ${log}`])),
-    };
-  },
+  answers: async (scene) => ({
+    back: 'gone',
+    'give-up': 'wait',
+    ...consents('give-up', 'lost', await silent(scene)),
+    ...consents('give-up', 'accept-loss', scene.logs),
+  }),
   expect: { verdict: 'unproven', loss: 'as stated' },
 };
 
@@ -177,13 +170,12 @@ async function silent({ cluster, nodes }: RestateScene): Promise<string[]> {
 }
 
 export const restateStuckLog: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('etcd', 'none'),
   name: 'restate-stuck-log',
   title: 'Restate: a manual recovery was abandoned halfway, and the logs are stuck',
   about:
     'Two of three log-servers were declared lost and a log was sealed, but the settings still require two copies, so no new segment can be created.',
   playbook: 'restate-log-stuck',
-  cluster: { metaStores: ['etcd'], backup: 'none' },
   // The manual seal specifies the tail, so the log must not grow after the tail was read.
   callers: 'pause',
   // Put every partition on every node. With only two replicas of each of the three partitions, the survivor would have
@@ -232,14 +224,12 @@ async function disable({ registers }: RestateCluster, lost: readonly string[]): 
 }
 
 export const restateLostCluster: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'stale'),
   name: 'restate-lost-cluster',
   title: 'Restate: every node is gone, and copies of their volumes are left',
   about:
     'The copies were taken one after the other, while calls continued. All nodes restart at the restore point that was created before the copies.',
   playbook: 'restate-cluster-lost',
-  cluster: { metaStores: ['builtin'], backup: 'stale' },
-  callers: 'call on',
   prepare: async ({ nodes, volumes }, { app }) => {
     const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));
     for (const id of nodes) await volumes.copy(id);
@@ -254,14 +244,12 @@ export const restateLostCluster: RestateScenario = {
 };
 
 export const restatePointInTime: RestateScenario = {
-  engine: 'restate',
+  ...onCluster('builtin', 'stale'),
   name: 'restate-point-in-time',
   title: 'Restate: every node and disk is lost, and only the repository is left',
   about:
     'A restore point is created while calls continue. Empty nodes are then restored to it from the repository.',
   playbook: 'restate-point-in-time',
-  cluster: { metaStores: ['builtin'], backup: 'stale' },
-  callers: 'call on',
   prepare: async (_, { app }) => {
     const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));
     return `restore point ${id}, which paused the logs for ${pauseMs} ms`;

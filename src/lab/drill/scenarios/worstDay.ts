@@ -7,7 +7,7 @@ import { initCommand } from '../../../verbs/init/command.ts';
 import { paths } from '../../sandbox/layout.ts';
 import { nodeConfigPath } from '../../sandbox/restate/members.ts';
 import type { Operator, RestateScenario, RestateScene } from '../scenario.ts';
-import { restatePointInTime } from './restate.ts';
+import { consents, restatePointInTime } from './restate.ts';
 
 export const restateWorstDay: RestateScenario = {
   ...restatePointInTime,
@@ -31,8 +31,8 @@ export const restateWorstDay: RestateScenario = {
   answers: async (scene) => {
     // The playbook asks the operator to confirm this change.
     await setAutoProvision(scene, false);
-    const consents = scene.nodes.map((name) => [`empty.set-aside.${name}`, `set-aside ${name}`] as const);
-    return { disks: 'gone', 'auto-provision': 'disabled', moment: 'latest', ...Object.fromEntries(consents) };
+    const given = consents('empty', 'set-aside', scene.nodes);
+    return { disks: 'gone', 'auto-provision': 'disabled', moment: 'latest', ...given };
   },
 };
 

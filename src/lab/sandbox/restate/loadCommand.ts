@@ -33,9 +33,7 @@ export async function loadRestate(
   app.out.result({ dir: sandbox.dir, ...summary, [isBank ? 'ledgerFile' : 'countersFile']: file }, () =>
     [
       `${acknowledged} ${isBank ? 'payments' : 'additions'} acknowledged, ${unknown} unknown, in ${(elapsedMs / 1000).toFixed(1)} s.`,
-      isBank
-        ? `Next: \`vlog-dr sandbox load --bank --check --dir ${shellText([sandbox.dir])}\``
-        : `Next: \`vlog-dr sandbox load --check --dir ${shellText([sandbox.dir])}\``,
+      `Next: \`vlog-dr sandbox load ${isBank ? '--bank ' : ''}--check --dir ${shellText([sandbox.dir])}\``,
     ].join('\n'),
   );
   return unknown === 0 ? EXIT.done : EXIT.attention;

@@ -1,4 +1,5 @@
 import { ignorePortError } from '../../../core/errors.ts';
+import { listAnswered } from '../../../core/restate/evidence.ts';
 import { CHAINS, type Chains } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodeChains } from '../../../engines/restate/format/decode.ts';
@@ -33,9 +34,8 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
       cluster.partitions(),
       cluster.observe(),
     ]);
-    const hasHeard = nodes.every(
-      ({ answer }) =>
-        answer.kind !== 'answered' || (answer.ident.versions.get(CHAINS) ?? 0) >= chains.version,
+    const hasHeard = listAnswered(nodes).every(
+      ({ ident }) => (ident.versions.get(CHAINS) ?? 0) >= chains.version,
     );
     const apart = [...chains.logs].flatMap(([logId, segments]) => {
       const last = segments.at(-1);

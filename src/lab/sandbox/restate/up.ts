@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request as httpRequest } from 'undici';
 import { DrError, ignorePortError, messageOf } from '../../../core/errors.ts';
+import { listJoined } from '../../../core/restate/evidence.ts';
 import { lastReplicated, NODES } from '../../../core/restate/values.ts';
 import { RestateClient } from '../../../engines/restate/client/client.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
@@ -142,12 +143,8 @@ export async function awaitServing(
 }
 
 async function serves(cluster: RestateCluster, { nodes, partitions }: Wanted): Promise<boolean> {
-  const joined = (await cluster.observe()).filter(
-    ({ answer }) =>
-      answer.kind === 'answered' &&
-      answer.ident.status === 'ALIVE' &&
-      answer.ident.node &&
-      answer.ident.metadataServer !== 'STANDBY',
+  const joined = listJoined(await cluster.observe()).filter(
+    ({ ident }) => ident.status === 'ALIVE' && ident.metadataServer !== 'STANDBY',
   );
   if (joined.length < nodes) return false;
   const replicas = (await cluster.replicas())?.filter(({ replay }) => replay === 'active') ?? [];

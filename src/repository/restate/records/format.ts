@@ -6,8 +6,7 @@ import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toJson } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
-import { isPortError, UnknownVersion } from '../../../core/errors.ts';
-import { capital } from '../../../core/logNames.ts';
+import { UnknownVersion } from '../../../core/errors.ts';
 import type { History, Progress } from '../../../core/restate/history.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
@@ -177,14 +176,9 @@ export async function readRecordObject(
   key: string,
   isNeeded: (run: Omit<Run, 'bytes'>) => boolean = () => true,
 ): Promise<Decoded<RecordObject> | undefined> {
-  let stored: Uint8Array | undefined;
-  try {
-    stored = await repository.get(key);
-  } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-    return { ok: false, problem: `${capital(error.detail)}.` };
-  }
-  if (stored === undefined) return undefined;
+  const found = await readObject<Uint8Array>(repository, key, (value) => ({ ok: true, value }));
+  if (!found?.ok) return found;
+  const stored = found.value;
   const checked = stored.subarray(0, Math.max(0, stored.length - DIGEST_BYTES));
   if (!createHash('sha256').update(checked).digest().equals(stored.subarray(checked.length)))
     return { ok: false, problem: 'It does not match its checksum.' };

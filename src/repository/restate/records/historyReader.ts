@@ -87,6 +87,11 @@ export class HistoryReader {
     }
   }
 
+  /** Returns the creation time of one record, in nanoseconds. Throws `ArchiveDamage` if it cannot be read. */
+  async readCreationTime(logId: number, lsn: bigint): Promise<bigint | undefined> {
+    return (await this.#readAt(logId, { from: lsn, to: lsn + 1n }))[0]?.createdAt;
+  }
+
   /**
    * Returns the LSN before the first record that was created after `time`, in nanoseconds. Creation times need not
    * ascend, because different nodes assign them. The search begins at `from`, by default the oldest record, and downloads

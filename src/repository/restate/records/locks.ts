@@ -1,4 +1,4 @@
-import { DrError } from '../../../core/errors.ts';
+import { ignoreDrError } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/history.ts';
 import { listed } from '../../repository.ts';
 import { listRetentionKeys } from '../../retentionPolicy.ts';
@@ -73,15 +73,13 @@ async function findNewestRestorable(
 /** Lists the origins that lead to the earlier backups, and the retention that the cluster has stored or inherited. */
 async function listLineageKeys({ repository, fingerprint }: RecordArchive): Promise<string[]> {
   const keys: string[] = [];
-  try {
+  // A damaged origin must not leave the rest of the backup unlocked. `backups verify` reports it.
+  await ignoreDrError(async () => {
     for await (const ancestor of listLineage(repository, fingerprint)) {
       keys.push(...(await listRetentionKeys(repository, String(ancestor.fingerprint))).slice(-1));
       if (ancestor.replaces !== undefined) keys.push(originKey(ancestor.fingerprint));
     }
-  } catch (error) {
-    // A damaged origin must not leave the rest of the backup unlocked. `backups verify` reports it.
-    if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
-  }
+  }, 'E_BAD_SNAPSHOT');
   return keys;
 }
 

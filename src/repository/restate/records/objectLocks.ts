@@ -1,6 +1,5 @@
+import { DAY_MS } from '../../../core/quantities.ts';
 import type { Repository } from '../../repository.ts';
-
-const DAY_MS = 86_400_000;
 
 /** Determines which objects `repository.retention` still protects from deletion. Without that setting, it makes no request. */
 export class ObjectLocks {

@@ -149,10 +149,7 @@ async function planHistory(
   const isRaised = needed.some(({ logId, from }) => from > (findExtent(history, logId)?.from ?? from));
   if (!isRaised || !hasChunks) return { number, isExpired: false, keys: unused };
   const floors = await listed(repository, keys.floors, parseNumberedKey);
-  const oldFloors = await locks.takeUnlocked(
-    floors.map((old) => keys.floor(old)),
-    (key) => key,
-  );
+  const oldFloors = await locks.takeUnlocked(floors, (old) => keys.floor(old));
   // Readers use only the newest floor, so it must not be below an earlier one.
   const logs = history.logs.map(({ logId, from }) => ({
     logId,
@@ -162,7 +159,7 @@ async function planHistory(
     number,
     isExpired: false,
     floor: { number: (floors.at(-1) ?? 0) + 1, logs },
-    keys: [...unused, ...oldFloors],
+    keys: [...unused, ...oldFloors.map((old) => keys.floor(old))],
   };
 }
 

@@ -67,6 +67,12 @@ export class RecordArchive {
     throw new ArchiveDamage(problem);
   }
 
+  /** Like `open`, for the newest history. Returns `undefined` if there is none. */
+  async openNewest(): Promise<HistoryReader | undefined> {
+    const newest = (await this.listNumbers()).at(-1);
+    return newest === undefined ? undefined : await this.open(newest);
+  }
+
   /** Continues a history after its last readable record. Returns `undefined` if none of its checkpoints is readable. */
   async resume(number: number, writerId: string): Promise<HistoryWriter | undefined> {
     const keys = this.keys(number);

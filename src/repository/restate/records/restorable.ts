@@ -1,4 +1,4 @@
-import { findExtent, type History } from '../../../core/restate/history.ts';
+import { findExtent, type History, type LogGap } from '../../../core/restate/history.ts';
 import type { Base, BaseLog } from '../bases/format.ts';
 import type { ArchiveProblem } from './format.ts';
 import { type BaseTimes, isTakenDuring } from './moments.ts';
@@ -27,10 +27,7 @@ export function continuesBase(history: History, base: BaseOutline): boolean {
 }
 
 /** Records that no usable object holds. Moments up to `intactUntil` end before them. */
-export interface Hole {
-  readonly logId: number;
-  readonly from: bigint;
-  readonly to: bigint;
+export interface Hole extends LogGap {
   readonly intactUntil: number;
   readonly problem: ArchiveProblem;
 }

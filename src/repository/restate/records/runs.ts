@@ -1,4 +1,4 @@
-import { ascending, largest, smallest } from '../../../core/compare.ts';
+import { ascending, largest, smallest, sumBy } from '../../../core/compare.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import type { TimedSpan } from './keys.ts';
 
@@ -18,10 +18,7 @@ export function encodeRun(logId: number, records: readonly ArchivedRecord[]): Ru
   const [first] = records;
   if (first === undefined || records.some(({ lsn }, index) => lsn !== first.lsn + BigInt(index)))
     throw new RangeError(`the records of log ${logId} are not consecutive`);
-  const size = records.reduce(
-    (sum, { keys, body }) => sum + RECORD_HEAD_BYTES + keys.length + body.length,
-    0,
-  );
+  const size = sumBy(records, ({ keys, body }) => RECORD_HEAD_BYTES + keys.length + body.length);
   const bytes = Buffer.allocUnsafeSlow(size);
   let [at, oldest, newest] = [0, first.createdAt, first.createdAt];
   for (const { createdAt, keys, body } of records) {

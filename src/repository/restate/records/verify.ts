@@ -1,4 +1,4 @@
-import { DrError, isPortError } from '../../../core/errors.ts';
+import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { type BaseItem, Bases, listChunks } from '../bases/bases.ts';
@@ -78,8 +78,8 @@ async function verifyBases(
   const stored = await store.storedChunks();
   const unusable = new Set<string>();
   await TaskPool.each([...new Set(bases.flatMap(listChunks))], PARALLEL_REQUESTS, async (digest) => {
-    const state = stored.has(digest) ? await checkChunk(store, digest, isDeep) : 'missing';
-    if (state === 'intact') return;
+    if (stored.has(digest) && (!isDeep || (await isIntact(store, digest)))) return;
+    const state = stored.has(digest) ? 'damaged' : 'missing';
     unusable.add(digest);
     const users = bases.filter((base) => listChunks(base).includes(digest)).map(({ id }) => id);
     problems.push({
@@ -94,14 +94,8 @@ async function verifyBases(
   };
 }
 
-async function checkChunk(store: Bases, digest: string, isDeep: boolean): Promise<'intact' | 'damaged'> {
-  try {
-    if (isDeep) await store.readChunk(digest);
-    return 'intact';
-  } catch (error) {
-    if (error instanceof DrError && error.code === 'E_BAD_DATA') return 'damaged';
-    throw error;
-  }
+async function isIntact(store: Bases, digest: string): Promise<boolean> {
+  return (await ignoreDrError(() => store.readChunk(digest), 'E_BAD_DATA')) !== undefined;
 }
 
 /** Each base serves the moments from its own time up to the first unreadable record that it would have to replay. */
@@ -131,12 +125,7 @@ async function findTimeBefore(
   reader: HistoryReader,
   { logId, from }: { readonly logId: number; readonly from: bigint },
 ): Promise<number> {
-  try {
-    for await (const [record] of reader.read(logId, { from: from - 1n, to: from }))
-      if (record !== undefined) return Number(record.createdAt / 1_000_000n) - 1;
-  } catch (error) {
-    if (!isPortError(error, 'corrupt')) throw error;
-  }
-  // The preceding record is unreadable too, so the hole that contains it sets the limit for older bases.
-  return 0;
+  const createdAt = await ignorePortError(() => reader.readCreationTime(logId, from - 1n), 'corrupt');
+  // If the preceding record is unreadable too, the hole that contains it sets the limit for older bases.
+  return createdAt === undefined ? 0 : Number(createdAt / 1_000_000n) - 1;
 }

@@ -20,6 +20,7 @@ import type { Checks, Found, RestateState } from './state.ts';
  * `backups list` shows the gap until it is pruned.
  */
 const GAP_CRITICAL_MS = 86_400_000;
+const UNTIL_NEW_BASE = 'No later moment can be restored until the follower takes a new base.';
 const FOLLOW = nextCommand('backup', '--follow', '--data');
 const BACK_UP = nextCommand('backup', '--data');
 
@@ -57,19 +58,13 @@ export const ARCHIVE_CHECKS: Checks = {
       const { trimPoint = 0n } = logs.find((log) => log.logId === logId) ?? {};
       return trimPoint > to ? [{ logId, from: to, to: trimPoint }] : [];
     });
-    if (trimmed.length > 0)
-      return advise(
-        state,
-        `${describeGaps(trimmed)} No later moment can be restored until the follower takes a new base.`,
-      );
+    const reportOpen = (gaps: Parameters<typeof describeGaps>[0]): Found =>
+      advise(state, `${describeGaps(gaps)} ${UNTIL_NEW_BASE}`);
+    if (trimmed.length > 0) return reportOpen(trimmed);
     const broken = archive.histories.findLast(({ gaps }) => gaps.length > 0);
     if (broken === undefined) return undefined;
     const resumed = archive.restorable.find(({ history }) => history >= broken.number);
-    if (resumed === undefined)
-      return advise(
-        state,
-        `${describeGaps(broken.gaps)} No later moment can be restored until the follower takes a new base.`,
-      );
+    if (resumed === undefined) return reportOpen(broken.gaps);
     const ended = archive.restorable.findLast(({ history }) => history < broken.number);
     const since = ended === undefined ? 'before' : `between ${momentText(ended.until)} and`;
     return {

@@ -1,5 +1,5 @@
 import { ignorePortError } from '../../../core/errors.ts';
-import type { NodeIdent, ReplicaStatus } from '../../../core/restate/evidence.ts';
+import { listAnswered, type NodeIdent, type ReplicaStatus } from '../../../core/restate/evidence.ts';
 import type { RestateContext, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 
 const POLL_MS = 250;
@@ -17,9 +17,7 @@ export async function awaitChange(
   until: number,
 ): Promise<void> {
   // An unreachable node would delay every poll. If it restarts, the others cache a new nodes configuration.
-  const reachable = nodes.flatMap(({ address, answer }) =>
-    answer.kind === 'answered' ? { address, ident: answer.ident } : [],
-  );
+  const reachable = listAnswered(nodes);
   const before = summarize(
     reachable.map(({ ident }) => ident),
     evidence.replicas,

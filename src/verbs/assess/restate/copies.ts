@@ -53,21 +53,16 @@ export async function assessCopies(context: RestateContext, observed: Observed):
   const running = listRunning(observation.evidence);
   const trimmed = new Map(rebuilt.logs.map((log) => [log.logId, lastTrimmedLsn(log)]));
   const [partitionCopies, snapshots] = await Promise.all([
-    countReplicas(context, observed, { running, trimmed }),
+    countReplicas(context, observed, running, trimmed),
     checkSnapshots(context, trimmed),
   ]);
   const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
   const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
-  const usable = rebuilt.nodes.filter(
-    ({ id, roles, storageState }) =>
-      running.has(id) && roles.includes('log-server') && storageState === 'read-write',
-  );
+  const up = rebuilt.nodes.filter(({ id }) => running.has(id));
+  const usable = up.filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write');
   const replication = {
     actual: ofLogs && Math.min(copiesIn(ofLogs), copiesIn(ofPartitions ?? ofLogs)),
-    configured: configuredReplication(
-      settings,
-      rebuilt.nodes.filter(({ id }) => running.has(id)),
-    ),
+    configured: configuredReplication(settings, up),
     nodes: usable.length,
   };
   return { partitionCopies, snapshots, replication };
@@ -76,10 +71,8 @@ export async function assessCopies(context: RestateContext, observed: Observed):
 async function countReplicas(
   context: RestateContext,
   { observation: { evidence, store }, rebuilt: { nodes }, logs }: Observed,
-  {
-    running,
-    trimmed,
-  }: { readonly running: ReadonlySet<number>; readonly trimmed: ReadonlyMap<number, bigint> },
+  running: ReadonlySet<number>,
+  trimmed: ReadonlyMap<number, bigint>,
 ): Promise<PartitionCopies[]> {
   if (store.state !== 'serves') return [];
   const partitionIds = logs.filter(({ writable }) => writable).map(({ logId }) => Number(logId));

@@ -12,8 +12,8 @@ import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuiltLo
 import {
   type ClusterNode,
   decideVerdict,
+  type Loglet,
   type Problem,
-  type Segment,
   toNodeId,
   toServerId,
 } from '../../../core/restate/values.ts';
@@ -35,12 +35,11 @@ interface LogContext {
   readonly withoutMetaStore: readonly Problem[];
 }
 
-type Loglet = Extract<Segment, { readonly kind: 'replicated' }>;
-
 type AssessedSegment = AssessedLog['segments'][number];
 
 /** Assesses the current state of a log. It reports only records that must be missing; `verify` checks every record. */
 export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
+  const toName = (id: string) => nodeName(context.nodes, toNodeId(id));
   const { version, chainFrom, backup, withoutMetaStore: problems } = context;
   const loglets = log.segments.flatMap((one) =>
     one.segment.kind === 'replicated' ? [{ ...one, segment: one.segment }] : [],
@@ -64,7 +63,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     sequencer: last === undefined ? null : nodeName(context.nodes, last.segment.sequencer.id),
     taking: describeAppends(context.appends, isSealed),
     unsealableAfterLossOf: {
-      servers: (margin?.servers ?? []).map((id) => nodeName(context.nodes, toNodeId(id))),
+      servers: (margin?.servers ?? []).map(toName),
       // Nodes without a location all belong to one unnamed zone.
       zones: (margin?.zones ?? []).filter((zone) => zone !== '/'),
     },
@@ -76,9 +75,7 @@ export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
     ifMetaStoreLost: {
       verdict: decideVerdict(problems),
       problems: problems.map(({ message }) => message),
-      wouldSettle: problems.flatMap(({ wouldSettle = [] }) =>
-        wouldSettle.map((set) => set.map((id) => nodeName(context.nodes, toNodeId(id)))),
-      ),
+      wouldSettle: problems.flatMap(({ wouldSettle = [] }) => wouldSettle.map((set) => set.map(toName))),
     },
   };
 }

@@ -1,5 +1,6 @@
+import { omitUndefined } from '../../../core/compare.ts';
 import { listVersions } from '../../../core/registerSet.ts';
-import type { NodeEvidence, NodeSettings } from '../../../core/restate/evidence.ts';
+import { listJoined, type NodeEvidence, type NodeSettings } from '../../../core/restate/evidence.ts';
 import { findMovedNodes, type MovedNode } from '../../../core/restate/movedNodes.ts';
 import { isLogStoreOf } from '../../../core/restate/readmission.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuildSet.ts';
@@ -95,9 +96,7 @@ function findOutdated(
   const listed = newestCopy(NODES, evidence.sets)?.set.nodes;
   if (answer.kind === 'answered' || answer.accessFailure !== undefined || listed === undefined)
     return undefined;
-  const joined = observed.flatMap((observed) =>
-    observed.answer.kind === 'answered' ? (observed.answer.ident.node?.id ?? []) : [],
-  );
+  const joined = listJoined(observed).map(({ id }) => id);
   if (joined.length === 0 || observed.some((observed) => isForeign(observed, rebuilt))) return undefined;
   if (listed.nodes.some((node) => sameAddress(node.address, address))) return undefined;
   const name = locations.find((node) => sameAddress(node.address, address))?.name ?? address;
@@ -144,10 +143,7 @@ function assessServer(
   if (answer.kind === 'silent') {
     const { reason: detail, accessFailure } = answer;
     const sign = evidence.signsOfLife?.find((one) => one.nodeId === id && showsParticipation(one));
-    const signs = {
-      ...(sign && { signOfLife: describeSign(sign) }),
-      ...(accessFailure && { accessFailure }),
-    };
+    const signs = omitUndefined({ signOfLife: sign && describeSign(sign), accessFailure });
     return { ...head, state: 'unreachable', detail, node: { ...node, ...signs } };
   }
   if (isForeign(observed, rebuilt))

@@ -6,6 +6,7 @@ import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import { fMajority, membersOf } from '../../../core/restate/loglets.ts';
 import {
   type Chains,
+  isReplicated,
   type Loglet,
   lastReplicated,
   type Replication,
@@ -194,8 +195,4 @@ function highest(
     .filter((one) => one.partitionId === partitionId)
     .map((one) => lsnOf(one) ?? 0n)
     .reduce(largest, 0n);
-}
-
-function isReplicated(segment: Segment): segment is Loglet {
-  return segment.kind === 'replicated';
 }

@@ -15,10 +15,7 @@ export interface NodeRequest {
   readonly resetPartitions?: readonly string[];
 }
 
-interface NodeProcess {
-  readonly name: string;
-  readonly address: string;
-}
+export type NodeProcess = Pick<ClusterNode, 'name' | 'address'>;
 
 export interface NodeChanges {
   /** Stopped nodes whose ids are given up. */

@@ -3,7 +3,7 @@ import type { OfflineMarker } from '../../../core/restate/evidence.ts';
 import { objectToReadmission } from '../../../core/restate/readmission.ts';
 import { NODES, toNodeId, toServerId } from '../../../core/restate/values.ts';
 import { awaitsMembership } from '../../../core/restate/workingCopies.ts';
-import type { NodeControl, NodeLocation } from '../../../engines/restate/cluster.ts';
+import type { NodeControl } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { type NodeChange, patchNodes, removeNodes } from '../../../engines/restate/format/encode.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
@@ -14,13 +14,12 @@ import { findLocation, nodeStep, stopNodeStep } from '../../../plans/nodeSteps.t
 import type { Step } from '../../../plans/steps.ts';
 import { names } from '../../../plans/text.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
-import { objectToLoss } from './nodeChanges.ts';
+import { type NodeProcess, objectToLoss } from './nodeChanges.ts';
 import { type CopiesState, observeCopies } from './observe.ts';
 import type { RestateRepairPlan } from './plan.ts';
 
 export type RepairInput = RestateApplying<RestateRepairPlan>;
 type NamedNode = RestateRepairPlan['replace'][number];
-type NodeProcess = Pick<NodeLocation, 'name' | 'address'>;
 
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 const JOINING_STORE = { forMs: 15_000, everyMs: 250 };
@@ -159,11 +158,8 @@ export async function readDirectories(
     ({ id, name, storageState }) =>
       storageState === 'data-loss' && (named.includes(name) || named.includes(toServerId(id))),
   );
-  return new Map(
-    await Promise.all(
-      marked.map(async ({ name }) => [name, await readDirectory(processControl, name)] as const),
-    ),
-  );
+  const reads = marked.map(async ({ name }) => [name, await readDirectory(processControl, name)] as const);
+  return new Map(await Promise.all(reads));
 }
 
 /** Returns a sentence if the directory cannot be read. */

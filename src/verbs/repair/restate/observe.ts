@@ -1,9 +1,10 @@
 import { attempt, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
-import type {
-  NodeSettings,
-  OfflineMarker,
-  ReplicaStatus,
-  StoreKind,
+import {
+  listJoined,
+  type NodeSettings,
+  type OfflineMarker,
+  type ReplicaStatus,
+  type StoreKind,
 } from '../../../core/restate/evidence.ts';
 import { type SignOfLife, showsParticipation } from '../../../core/restate/signsOfLife.ts';
 import { findLastTrimmed, listLogletIds } from '../../../core/restate/trimPoints.ts';
@@ -71,13 +72,7 @@ export async function observeCopies(
   // A node that has lost its data holds no copy. It is visible for a moment whenever it is restarted, and then stops itself.
   const hasData = (id: number): boolean =>
     nodes.nodes.some((node) => node.id === id && node.storageState !== 'data-loss');
-  const joined = observed
-    .flatMap(({ address, answer }) =>
-      answer.kind === 'answered' && answer.ident.node !== undefined
-        ? { id: answer.ident.node.id, address, isStorageFailed: answer.ident.isStorageFailed }
-        : [],
-    )
-    .filter(({ id }) => hasData(id));
+  const joined = listJoined(observed).filter(({ id }) => hasData(id));
   const signsOfLife = (await cluster.signsOfLife(observed)).filter(({ nodeId }) => hasData(nodeId));
   return {
     cluster: { id: nodes.fingerprint.toString(), name },
@@ -89,7 +84,7 @@ export async function observeCopies(
     ]),
     addresses: new Map(joined.map(({ id, address }) => [id, address])),
     signsOfLife,
-    storageFailed: new Set(joined.filter(({ isStorageFailed }) => isStorageFailed).map(({ id }) => id)),
+    storageFailed: new Set(joined.filter(({ ident }) => ident.isStorageFailed).map(({ id }) => id)),
     chains,
     table,
     replicas: replicas ?? [],

@@ -107,11 +107,10 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
       'The configuration names `partitionSnapshots`, but the nodes have no `worker.snapshots.destination`, so they cannot take snapshots.',
   );
   const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: toServerId(id), name }));
-  const drained = drain.map(({ id, name, address, metadataState }) => ({
-    id: toServerId(id),
-    name,
-    address,
-    isStoreMember: state.store === 'builtin' && metadataState === 'member',
+  const located = ({ id, name, address }: ClusterNode) => ({ id: toServerId(id), name, address });
+  const drained = drain.map((node) => ({
+    ...located(node),
+    isStoreMember: state.store === 'builtin' && node.metadataState === 'member',
   }));
   return {
     schemaVersion: 1,
@@ -135,9 +134,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ...(lost.length + drain.length > 0 && { remove: named([...lost, ...drain]) }),
     ...(drain.length > 0 && { drain: drained }),
     ...(rejoin.length > 0 && { rejoin }),
-    ...(readmit.length > 0 && {
-      readmit: readmit.map(({ id, name, address }) => ({ id: toServerId(id), name, address })),
-    }),
+    ...(readmit.length > 0 && { readmit: readmit.map(located) }),
     ...(restart.length > 0 && { restart }),
     ...(resetPartitions.length > 0 && { resetPartitions }),
     ...(skipsCopies && { skipsCopies }),

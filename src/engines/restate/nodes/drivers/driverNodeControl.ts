@@ -1,4 +1,4 @@
-import { DrError, isPortError, PortError } from '../../../../core/errors.ts';
+import { attempt, DrError, isPortError, PortError } from '../../../../core/errors.ts';
 import type { OfflineMarker } from '../../../../core/restate/evidence.ts';
 import type { Clock, Reporter } from '../../../../system/ports.ts';
 import { pollUntil } from '../../../../system/retry.ts';
@@ -98,16 +98,13 @@ export class DriverNodeControl implements NodeControl {
   async findObstacle(node: NodeLocation): Promise<string | undefined> {
     const { driver, watch } = this.#context;
     const located = this.#locate(node);
-    try {
+    const obstacle = await attempt(async () => {
       await driver.check?.(located);
       if ((await driver.state(located)) === 'stopped' && (await watch.answers(node)))
         throw this.#wrongTarget(node);
       await scripts.checkDirectory(this.#shell(located), located);
-      return undefined;
-    } catch (error) {
-      if (!isPortError(error)) throw error;
-      return error.message;
-    }
+    });
+    return isPortError(obstacle) ? obstacle.message : undefined;
   }
 
   /** Tells the operator about nodes that stay stopped. */

@@ -23,13 +23,11 @@ export function hooksDriver(control: HooksControl): NodeDriver {
     async state(node) {
       const answer = (await run('status', node)).trim().split('\n').at(-1);
       if (answer === 'running' || answer === 'stopped') return answer;
+      const subject = 'the status hook';
       if (answer === 'unreachable')
-        throw new PortError('unavailable', {
-          subject: 'the status hook',
-          message: 'the host is unreachable',
-        });
+        throw new PortError('unavailable', { subject, message: 'the host is unreachable' });
       throw new PortError('corrupt', {
-        subject: 'the status hook',
+        subject,
         message: 'its last line must be `running`, `stopped` or `unreachable`',
       });
     },

@@ -1,3 +1,4 @@
+import { grouped } from '../../../../core/compare.ts';
 import type { Clock } from '../../../../system/ports.ts';
 import { pollUntil } from '../../../../system/retry.ts';
 import { urlOf } from '../../layout.ts';
@@ -59,14 +60,11 @@ export class Bank {
         "SELECT service_key AS name, CAST(partition_key AS VARCHAR) AS hash FROM state WHERE service_name = 'account' ORDER BY name",
       );
       // The partitions divide the 64-bit key space into equal ranges.
-      this.ledger.partitions = Array.from({ length: count }, (_, partition) => partition).flatMap(
-        (partition) => {
-          const [first, second] = rows.filter(
-            ({ hash }) => Number((BigInt(hash) * BigInt(count)) >> 64n) === partition,
-          );
-          return first && second ? [{ customer: first.name, merchant: second.name }] : [];
-        },
-      );
+      const byPartition = grouped(rows, ({ hash }) => Number((BigInt(hash) * BigInt(count)) >> 64n));
+      this.ledger.partitions = Array.from({ length: count }, (_, partition) => {
+        const [first, second] = byPartition.get(partition) ?? [];
+        return first && second ? [{ customer: first.name, merchant: second.name }] : [];
+      }).flat();
     }
   }
 

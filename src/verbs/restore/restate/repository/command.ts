@@ -1,6 +1,6 @@
 import { type Options, usageError } from '../../../../cli/options.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
-import { DrError } from '../../../../core/errors.ts';
+import { ignoreDrError } from '../../../../core/errors.ts';
 import { type RestateConnection, restateDeps } from '../../../../engines/connection.ts';
 import { setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
@@ -91,11 +91,9 @@ export async function restoreReadingOnce<T>(
   { wanted, nearestProven }: { readonly wanted: string; readonly nearestProven: boolean },
   restore: (selected: Selected) => Promise<T>,
 ): Promise<T> {
-  const selected = await select(connection, wanted, { nearestProven, skipsSnapshots: true }).catch(
-    (error: unknown) => {
-      if (error instanceof DrError && error.code === 'E_NOT_RESTORABLE') return undefined;
-      throw error;
-    },
+  const selected = await ignoreDrError(
+    () => select(connection, wanted, { nearestProven, skipsSnapshots: true }),
+    'E_NOT_RESTORABLE',
   );
   try {
     if (selected !== undefined) return await restore(selected);

@@ -16,10 +16,8 @@ import { listOf } from '../../../../core/text.ts';
 import { type Draft, plannedResult, replicationSchema, restateHead } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
-import {
-  applicationResultSchema,
-  restateLogResultSchema,
-} from '../../../rebuild-metastore/restate/schema.ts';
+import { applicationResultSchema } from '../../../rebuild-metastore/restate/schema.ts';
+import { restoredLogsStepSchema } from '../volumes/plan.ts';
 
 const timeSchema = z.number().int().min(0);
 const mappedSchema = z.strictObject({
@@ -90,9 +88,7 @@ const restoredSchema = z.object({
   /** Whether the repository has the origin and the registers of the new cluster. */
   backedUp: z.boolean(),
   replication: replicationSchema,
-  partitions: z.array(
-    restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),
-  ),
+  partitions: restoredLogsStepSchema,
   application: applicationResultSchema,
 });
 export type RestoredCluster = Frozen<z.infer<typeof restoredSchema>>;
@@ -171,12 +167,12 @@ export function draftRestoreCluster(
   } = selection;
   const { requirements, copy, life } = request;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
-  const obstacles = [
+  const obstacles = listOf(
     ...running.obstacles,
     ...findObstacles(target, request.cluster.name),
     ...findIncompatibilities(requirements, listCandidates(target)),
-    ...findMissingDestination(selection, target),
-  ];
+    target.destination === undefined && selection.logs.some(({ from }) => from > 1n) && NO_DESTINATION,
+  );
   const needs = listOf(
     selection.proof === undefined && ACCEPT_UNPROVEN,
     ...running.doubts.map(({ need }) => need),
@@ -249,13 +245,8 @@ export function findObstacles({ nodes, problems }: Target, clusterName: string):
   );
 }
 
-function findMissingDestination({ logs }: Selection, { destination }: Target): string[] {
-  return listOf(
-    destination === undefined &&
-      logs.some(({ from }) => from > 1n) &&
-      'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` in Restate’s configuration, and the same location as `partitionSnapshots` in ours.',
-  );
-}
+const NO_DESTINATION =
+  'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';
 
 function listAssumptions(selection: Selection, target: Target, request: Request): string[] {
   const { proof, replication, source, assumesIdleFrom, assumesClockAhead, uncheckedSnapshots } = selection;

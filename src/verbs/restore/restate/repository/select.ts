@@ -57,12 +57,8 @@ function searchDeps(
   connection: RestateConnection,
   { skipsSnapshots = false }: SelectOptions = {},
 ): SearchDeps {
-  return {
-    skipsSnapshots,
-    backups: setBackupDeps(connection).backups,
-    reporter: connection.reporter,
-    clock: connection.clock,
-  };
+  const { reporter, clock } = connection;
+  return { skipsSnapshots, backups: setBackupDeps(connection).backups, reporter, clock };
 }
 
 /** The configured cluster, followed by the clusters that earlier restores have replaced. */

@@ -8,6 +8,7 @@ import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
 import {
   detectStoreKind,
   isOfAnother,
+  observeAllNodes,
   type RestateDeps,
 } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
@@ -15,15 +16,8 @@ import type { Target, TargetNode } from './plan.ts';
 
 /** Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing. */
 export async function observeNodes(deps: RestateDeps, old: FoundSet): Promise<Target> {
-  const { cluster, processControl } = deps;
-  const known = await cluster.observe();
-  const others = processControl.locations.filter(
-    (location) => !known.some(({ address }) => sameAddress(address, location.address)),
-  );
-  const observed = [
-    ...known,
-    ...(await Promise.all(others.map(({ address }) => cluster.observeNode(address)))),
-  ];
+  const { cluster } = deps;
+  const observed = await observeAllNodes(deps);
   const store = await attempt(() => cluster.registers.readAll());
   const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
   // An interrupted restore leaves a cluster that has neither logs nor partitions. It holds no data.

@@ -155,10 +155,7 @@ async function observeRun(app: PlanApp, { connection, admin }: Live, runId: stri
 async function reviewAndApply(
   app: PlanApp,
   connection: RestateConnection,
-  {
-    plan,
-    differences,
-  }: { readonly plan: RestoreStatePlan; readonly differences: readonly ObjectDifference[] },
+  { plan, differences }: Pick<Observed, 'differences'> & { readonly plan: RestoreStatePlan },
   options: Options<'restore'>,
 ): Promise<ExitCode> {
   const isAsked = options.flag('showValues');

@@ -1,11 +1,11 @@
 import { usageError } from '../../../../cli/options.ts';
-import { DrError, ignorePortError, refusal } from '../../../../core/errors.ts';
+import { ignoreDrError, ignorePortError, refusal } from '../../../../core/errors.ts';
 import { standstill } from '../../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import { type ClusterNode, toServerId } from '../../../../core/restate/values.ts';
 import { isThere } from '../../../../engines/restate/backup/partitionSnapshots.ts';
-import { askForCopies, lackingText, registersOf } from '../../../../engines/restate/backup/pointCopies.ts';
+import { askForCopies, lackingText } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { NodeControl, NodeLocation } from '../../../../engines/restate/cluster.ts';
 import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
 import {
@@ -16,6 +16,7 @@ import {
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import type { FoundPoint } from '../../../../engines/restorePoints.ts';
 import type { Repository } from '../../../../repository/repository.ts';
+import { decodeRegisters } from '../../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../../repository/restorePoint.ts';
 import { planRestore } from './apply.ts';
 import { type PlannedNode, type RestoreState, trimmedIn } from './plan.ts';
@@ -26,14 +27,13 @@ export async function observeForRestore(
   { point, repository, partitionSnapshots }: FoundPoint,
   lost: readonly string[],
 ): Promise<RestoreState> {
-  if (
-    point.cluster.name !== name ||
-    BigInt(point.cluster.fingerprint) !== (fingerprint ?? BigInt(point.cluster.fingerprint))
-  )
+  const own = BigInt(point.cluster.fingerprint);
+  if (point.cluster.name !== name || own !== (fingerprint ?? own))
     throw refusal('E_WRONG_CLUSTER', {
       message: `Restore point ${point.id} belongs to cluster ${point.cluster.name} (${point.cluster.fingerprint}), but the configuration describes ${name} (${fingerprint ?? 'fingerprint unknown'}).`,
     });
-  const { set, damaged } = decodeSet('backup', `restore point ${point.name ?? point.id}`, registersOf(point));
+  const registers = decodeRegisters(point.registers);
+  const { set, damaged } = decodeSet('backup', `restore point ${point.name ?? point.id}`, registers);
   if (set.nodes === undefined || set.chains === undefined || damaged.length > 0)
     throw refusal('E_BAD_SNAPSHOT', {
       message: `Restore point ${point.id} cannot be used. ${damaged.join(' ')}`,
@@ -102,13 +102,8 @@ async function readMarker(
   { name, dataDir }: NodeLocation,
 ): Promise<OfflineMarker | undefined> {
   if (dataDir === undefined) return undefined;
-  try {
-    const marker = await processControl.marker(dataDir, name);
-    return isOfAnother(marker, name, processControl.locations) ? undefined : marker;
-  } catch (error) {
-    if (error instanceof DrError && error.code === 'E_USAGE') return undefined;
-    throw error;
-  }
+  const marker = await ignoreDrError(() => processControl.marker(dataDir, name), 'E_USAGE');
+  return marker && isOfAnother(marker, name, processControl.locations) ? undefined : marker;
 }
 
 function stateOf(observed: readonly NodeEvidence[], address: string): PlannedNode['state'] {

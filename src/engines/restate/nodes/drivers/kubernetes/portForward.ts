@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, isIP, type Server, type Socket } from '
 import { Writable } from 'node:stream';
 import type { V1Pod } from '@kubernetes/client-node';
 import { hostName } from '../../../../../config/restateAddresses.ts';
-import { DrError, isPortError } from '../../../../../core/errors.ts';
+import { DrError, ignorePortError } from '../../../../../core/errors.ts';
 import type { Clock } from '../../../../../system/ports.ts';
 import type { NodeLocation } from '../../../cluster.ts';
 import type { KubernetesApi } from './api.ts';
@@ -51,10 +51,8 @@ export class PortForwards {
 
   /** Without this check, a missing permission would look like a cluster whose nodes are all down. */
   async #assertPermitted(): Promise<void> {
-    this.#isPermitted ||= await this.#api.isAllowed('get', 'pods/portforward').catch((error: unknown) => {
-      if (isPortError(error, 'denied')) return false;
-      throw error;
-    });
+    this.#isPermitted ||=
+      (await ignorePortError(() => this.#api.isAllowed('get', 'pods/portforward'), 'denied')) ?? false;
     if (this.#isPermitted) return;
     throw new DrError('E_CONFIG', {
       message: `Kubernetes does not let these credentials forward ports in namespace ${this.#api.namespace}. No node was contacted.`,
