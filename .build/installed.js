@@ -10,7 +10,9 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
  */
 export const ES_ONLY = ['@kubernetes/client-node', 'age-encryption', 'inquirer', 'marked', 'ora'];
 
-/** The build of the npm package. It bundles only our own code, and loads every library from `node_modules`. */
+/**
+ * The build of the npm package. It bundles only our own code, and loads every library from `node_modules`.
+ */
 export const installedPackages = {
   sourcemap: 'linked',
   // Without splitting, esbuild would move the imports of lazily loaded modules to the top of the library.
@@ -36,8 +38,8 @@ const fromNodeModules = {
 };
 
 /**
- * Finds each `import()` that leads to a package of `ES_ONLY`, and returns a replacement that loads the package
- * first. The result maps a source file to pairs of the original text and its replacement.
+ * Finds each `import()` that leads to a package of `ES_ONLY`, and returns a replacement that loads the
+ * package first. The result maps a source file to pairs of the original text and its replacement.
  */
 async function findLazyImports(entry) {
   const { metafile } = await build({

@@ -1,8 +1,8 @@
-// Loads lmdb's native addon from the package for this platform. This replaces `node-gyp-build-optional-packages`, which
-// looks for lmdb's own directory and cannot find it in a bundle.
+// Loads lmdb's native addon from the package for this platform. This replaces
+// `node-gyp-build-optional-packages`, which looks for lmdb's own directory and cannot find it in a bundle.
 //
-// The build for the running Node version is the fastest, so it is tried first. If a build fails to load, for example
-// because it needs another C library, the next one is tried.
+// The build for the running Node version is the fastest, so it is tried first. If a build fails to load, for
+// example because it needs another C library, the next one is tried.
 import { readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';

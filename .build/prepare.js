@@ -5,17 +5,19 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
- * The `prepare` script: builds `dist/` after `npm ci`, before `npm pack`, and during an installation from git.
+ * The `prepare` script: builds `dist/` after `npm ci`, before `npm pack`, and during an installation from
+ * git.
  *
- * The build needs the development dependencies. `npm ci --omit=dev` and a global installation from git do not install them,
- * so in those cases the build runs in a temporary copy, and the user's `node_modules` stays as small as they asked for.
+ * The build needs the development dependencies. `npm ci --omit=dev` and a global installation from git do not
+ * install them, so in those cases the build runs in a temporary copy, and the user's `node_modules` stays as
+ * small as they asked for.
  */
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const SOURCES = ['package.json', 'package-lock.json', 'tsconfig.json', '.build', 'bin', 'src'];
 
 /**
- * The outer npm passes its options on through the environment. These flags keep them from affecting the inner npm
- * commands.
+ * The outer npm passes its options on through the environment. These flags keep them from affecting the inner
+ * npm commands.
  */
 const LOCAL = ['--global=false', '--location=project', '--dry-run=false'];
 

@@ -19,12 +19,13 @@ import { standalonePackages } from './standalone.js';
 
 /**
  * `npm run release` builds self-contained archives, Debian packages of the same files, bills of materials and
- * checksums. All native binaries come prebuilt from the npm registry, so one machine can build for every architecture.
+ * checksums. All native binaries come prebuilt from the npm registry, so one machine can build for every
+ * architecture.
  *
  * Usage: `node .build/release.js [--out DIR] [--this-node]`
  *
- * `--this-node` packages the running Node binary, builds only for the current architecture, and does not use the
- * registry.
+ * `--this-node` packages the running Node binary, builds only for the current architecture, and does not use
+ * the registry.
  */
 const NODE = {
   version: '24.24.0',
@@ -107,8 +108,8 @@ function putNode(arch, directory) {
 }
 
 /**
- * Copies a package from the local `node_modules`, which `npm ci` has verified. If the package is not installed,
- * downloads it and checks it against the lock file.
+ * Copies a package from the local `node_modules`, which `npm ci` has verified. If the package is not
+ * installed, downloads it and checks it against the lock file.
  */
 function putPackage(name, directory) {
   const local = join(ROOT, 'node_modules', name);
@@ -167,7 +168,10 @@ function debianPackage(tree, architecture) {
   return file;
 }
 
-/** Lists the bundled packages, the native addons and Node. Packages that are used only for the build are omitted. */
+/**
+ * Lists the bundled packages, the native addons and Node. Packages that are used only for the build are
+ * omitted.
+ */
 function billOfMaterials(addons) {
   const bill = JSON.parse(run('npm', ['sbom', '--sbom-format=cyclonedx', '--sbom-type=application']));
   const isIn = new Set(

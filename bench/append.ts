@@ -7,8 +7,8 @@ import { interleaved, type Measured, statisticsOf } from './harness/measure.ts';
 const GOAL = 3;
 
 /**
- * A system under test. Its clients run in a closed loop: each sends one entry and waits until it is durable before it
- * sends the next.
+ * A system under test. Its clients run in a closed loop: each sends one entry and waits until it is durable
+ * before it sends the next.
  */
 interface Contender {
   readonly name: string;
@@ -17,8 +17,8 @@ interface Contender {
 }
 
 /**
- * Compares durable appends with durable etcd puts. Both sides have three servers and use fsync. vlog-dr waits for all
- * three servers (policy `all`), and etcd waits for a majority.
+ * Compares durable appends with durable etcd puts. Both sides have three servers and use fsync. vlog-dr waits
+ * for all three servers (policy `all`), and etcd waits for a majority.
  */
 export const append: Benchmark = {
   name: 'append',
@@ -37,7 +37,8 @@ export const append: Benchmark = {
       }
     }
     const notes = [
-      'vlog-dr merges concurrent appends into one request; "etcd, batched" merges concurrent puts into one transaction in the same way',
+      'vlog-dr merges concurrent appends into one request; "etcd, ' +
+        'batched" merges concurrent puts into one transaction in the same way',
       'all clients of one side share one process and its connections; so do those of etcd',
     ];
     return { lines, missing, notes };

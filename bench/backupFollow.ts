@@ -18,16 +18,16 @@ const GOAL_MS = 1_000;
 /** After a restart, the follower has caught up once a version reaches the repository within this time. */
 const CAUGHT_UP_MS = 250;
 /**
- * Chain changes per second. At the higher rate, two cores are too few for the MetaStore, the follower and the S3
- * server.
+ * Chain changes per second. At the higher rate, two cores are too few for the MetaStore, the follower and the
+ * S3 server.
  */
 const RATES = [50, 200];
 const LOGS = 20;
 
 /**
- * Runs a follower against a MetaStore whose registers change constantly, and kills and restarts the follower once. The
- * changes look like reconfigurations but touch only the registers, because the LogServers would otherwise be the
- * bottleneck.
+ * Runs a follower against a MetaStore whose registers change constantly, and kills and restarts the follower
+ * once. The changes look like reconfigurations but touch only the registers, because the LogServers would
+ * otherwise be the bottleneck.
  */
 export const backupFollow: Benchmark = {
   name: 'backup-follow',
@@ -110,11 +110,11 @@ class Seen {
   }
 
   /**
-   * Waits until the follower has reached the last version of every log, or until `patienceMs` has passed. Returns the
-   * number of versions that the follower is still behind.
+   * Waits until the follower has reached the last version of every log, or until `patienceMs` has passed.
+   * Returns the number of versions that the follower is still behind.
    *
-   * Only the newest versions are compared, because the follower may be killed after it writes a version but before it
-   * reports that version.
+   * Only the newest versions are compared, because the follower may be killed after it writes a version but
+   * before it reports that version.
    */
   async caughtUp(patienceMs: number): Promise<number> {
     await new Promise<void>((resolve) => {
@@ -139,8 +139,8 @@ class Seen {
   }
 
   /**
-   * Returns the lag of each version. Versions that were delayed by the follower's downtime or catch-up go into
-   * `behind`.
+   * Returns the lag of each version. Versions that were delayed by the follower's downtime or catch-up go
+   * into `behind`.
    */
   lags(killedAt: number): { steady: number[]; behind: number[] } {
     const lags = [...this.#made].flatMap(([name, made]) => {
@@ -248,8 +248,8 @@ class Changes {
   }
 
   /**
-   * Writes `next` with a compare-and-set, and retries after a port error until the outcome is known. Returns undefined
-   * if the register holds a different version.
+   * Writes `next` with a compare-and-set, and retries after a port error until the outcome is known. Returns
+   * undefined if the register holds a different version.
    */
   async #install(log: LogId, before: Chain, next: Chain): Promise<Chain | undefined> {
     const { metaStore } = this.#cluster.connection.cluster;
@@ -281,8 +281,8 @@ class Changes {
 }
 
 /**
- * Counts the versions that are missing from the repository itself, regardless of what the follower reported. Listing
- * the snapshot names is enough, because each snapshot was read back when it was written.
+ * Counts the versions that are missing from the repository itself, regardless of what the follower reported.
+ * Listing the snapshot names is enough, because each snapshot was read back when it was written.
  */
 async function countMissed(cluster: BenchCluster, seen: Seen, logs: readonly LogId[]): Promise<number> {
   const { snapshots, clusterId } = cluster.connection.cluster;

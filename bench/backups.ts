@@ -20,7 +20,9 @@ const LOGS = [
   { name: 'untrimmed', mostSegments: Number.POSITIVE_INFINITY },
 ];
 
-/** Times the commands that read every snapshot of a log, on an S3 server with the latency of a nearby region. */
+/**
+ * Times the commands that read every snapshot of a log, on an S3 server with the latency of a nearby region.
+ */
 export const backups: Benchmark = {
   name: 'backups',
   async run(setting) {
@@ -65,7 +67,10 @@ async function measure(
   });
 }
 
-/** Creates chain versions as reconfigurations and trims would, but writes only to the register and the repository. */
+/**
+ * Creates chain versions as reconfigurations and trims would, but writes only to the register and the
+ * repository.
+ */
 async function writeSnapshots(
   { connection }: BenchCluster,
   { count, mostSegments }: { readonly count: number; readonly mostSegments: number },
@@ -93,7 +98,10 @@ async function writeSnapshots(
   await metaStore.compareAndSet(LOG, identityOf(first), chain);
 }
 
-/** Starts a proxy that delays every request. It forwards the Host header unchanged, because the signature covers it. */
+/**
+ * Starts a proxy that delays every request. It forwards the Host header unchanged, because the signature
+ * covers it.
+ */
 async function startDelayingProxy({ defer }: Setting, upstream: string): Promise<string> {
   const { hostname, port } = new URL(upstream);
   const server = createServer((incoming, outgoing) => {

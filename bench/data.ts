@@ -49,9 +49,9 @@ export const dataBackup: Benchmark = {
 };
 
 /**
- * Reads a log from the repository after all of its servers are lost. The benchmark first times the whole `restore`
- * command without `--apply`, which checks every byte against its digest. It then applies the plan, and times a read of
- * every entry in order.
+ * Reads a log from the repository after all of its servers are lost. The benchmark first times the whole
+ * `restore` command without `--apply`, which checks every byte against its digest. It then applies the plan,
+ * and times a read of every entry in order.
  */
 export const dataRestore: Benchmark = {
   name: 'data-restore',

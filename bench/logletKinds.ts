@@ -12,8 +12,8 @@ const KINDS = ['native', 'zookeeper'] as const;
 type Kind = (typeof KINDS)[number];
 
 /**
- * Compares appends to a native loglet and to a ZooKeeper loglet, and measures the pause that a writer sees when its log
- * moves between them. Both kinds have three servers, use fsync, and wait for a majority.
+ * Compares appends to a native loglet and to a ZooKeeper loglet, and measures the pause that a writer sees
+ * when its log moves between them. Both kinds have three servers, use fsync, and wait for a majority.
  */
 export const logletKinds: Benchmark = {
   name: 'loglet-kinds',
@@ -37,13 +37,16 @@ export const logletKinds: Benchmark = {
     lines.push(...(await measureSwitches(setting, cluster)));
     const notes = [
       'Delos (OSDI 2020) reports a 5 times lower p99 for its native loglet than for ZooKeeper',
-      'the writers share one client, which merges concurrent appends; the pause is the longest append during a switch that another client makes',
+      'the writers share one client, which merges concurrent appends; ' +
+        'the pause is the longest append during a switch that another client makes',
     ];
     return { lines, notes };
   },
 };
 
-/** Alternates between the kinds, so that both see the same noise. The first round warms up Node and the JVMs. */
+/**
+ * Alternates between the kinds, so that both see the same noise. The first round warms up Node and the JVMs.
+ */
 async function compareAppends(
   { quick, say }: Setting,
   logs: Readonly<Record<Kind, VirtualLog>>,

@@ -59,7 +59,9 @@ async function onEtcd(setting: Setting): Promise<Line[]> {
   ];
 }
 
-/** Reconfigures a long log, loses the MetaStore and a server, and rebuilds the log. Throws if any of it fails. */
+/**
+ * Reconfigures a long log, loses the MetaStore and a server, and rebuilds the log. Throws if any of it fails.
+ */
 async function recover(setting: Setting, segments: number) {
   setting.say(`writing ${segments} segments`);
   const flags = ['--servers', '5', '--zones', '3', '--metastore', 'etcd'];
@@ -69,8 +71,8 @@ async function recover(setting: Setting, segments: number) {
     await metaStore.compareAndSet(LONG, undefined, chain);
   const run = async (...args: string[]): Promise<number> => {
     const options = { stdoutFile: join(setting.dir, 'result.json'), mayFail: true };
-    // The sandbox's short timeout can expire on a busy machine. A longer timeout does not affect the result, because
-    // the dead server refuses connections immediately.
+    // The sandbox's short timeout can expire on a busy machine. A longer timeout does not affect the result,
+    // because the dead server refuses connections immediately.
     const common = ['--json', '--config', cluster.config, '--request-timeout', '30000'];
     const { ms, residentMb, code, stderr } = await vlogDr([...args, ...common], options);
     setting.say(`${args.join(' ')}: ${Math.round(ms)} ms, ${Math.round(residentMb)} MB`);
@@ -85,7 +87,8 @@ async function recover(setting: Setting, segments: number) {
   };
   const reconfigure = await run('reconfigure', LONG, '--apply', '--yes');
   const [member] = lastSegment(await register(segments + 1)).nodeset;
-  // An interrupted recovery leaves this fence. The plan must then rule out a hidden successor of every segment.
+  // An interrupted recovery leaves this fence. The plan must then rule out a hidden successor of every
+  // segment.
   const fence = { number: 2, recoveryId: recoveryId(systemRandom().ulid()) };
   for (const [id, server] of logServers)
     if (!(await server.adopt(fence)).ok) throw new Error(`${id} refused the fence`);

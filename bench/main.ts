@@ -33,9 +33,9 @@ import { stripes } from './stripes.ts';
 import { virtualisation } from './virtualisation.ts';
 
 /**
- * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]` runs the named benchmarks, or all of them, and
- * prints one table. It writes the machine, the versions and every sample to `bench/results/NAME.json`. `--write`
- * also updates their tables in the docs. The exit code is 1 only if a benchmark failed to run.
+ * `npm run bench -- [NAME…] [--quick] [--size MIB] [--segments N]` runs the named benchmarks, or all of them,
+ * and prints one table. It writes the machine, the versions and every sample to `bench/results/NAME.json`.
+ * `--write` also updates their tables in the docs. The exit code is 1 only if a benchmark failed to run.
  */
 const BENCHMARKS: readonly Benchmark[] = [
   startup,
@@ -74,12 +74,16 @@ const { values, positionals } = parseArgs({
   },
 });
 
-// Node 20 reads the extra certificates at every start, which would inflate the times of both vlog-dr and bare Node.
+// Node 20 reads the extra certificates at every start, which would inflate the times of both vlog-dr and bare
+// Node.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 type Cleanups = (() => Promise<unknown>)[];
 
-/** The pending cleanups of the run, and of each benchmark. They also run on a signal, so that no cluster is left behind. */
+/**
+ * The pending cleanups of the run, and of each benchmark. They also run on a signal, so that no cluster is
+ * left behind.
+ */
 const runCleanups: Cleanups = [];
 const allCleanups: Cleanups[] = [runCleanups];
 
@@ -140,7 +144,10 @@ async function keep(name: string, result: object): Promise<void> {
 
 function aboutOf({ cpu, cores, memoryGb, system, loadAverage, fdatasyncMs, versions }: Machine): string {
   const programs = Object.entries(versions).map(([program, version]) => `${program} ${version}`);
-  return `${cores} × ${cpu}, ${memoryGb} GB, ${system}, load ${loadAverage.join(' ')}, fdatasync ${fdatasyncMs.median.toFixed(2)} ms\n${programs.join(' · ')}`;
+  return (
+    `${cores} × ${cpu}, ${memoryGb} GB, ${system}, load ${loadAverage.join(' ')}, ` +
+    `fdatasync ${fdatasyncMs.median.toFixed(2)} ms\n${programs.join(' · ')}`
+  );
 }
 
 async function main(): Promise<number> {

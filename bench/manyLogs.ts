@@ -116,7 +116,9 @@ async function sample(
   return { assess: assess.ms / 1_000, rebuild: ms / 1_000, requests, repositoryRequests };
 }
 
-/** Logs that are created concurrently share their requests. `sandbox up --logs` creates only a few at a time. */
+/**
+ * Logs that are created concurrently share their requests. `sandbox up --logs` creates only a few at a time.
+ */
 const CREATED_AT_A_TIME = 250;
 const REPOSITORY_REQUESTS = 32;
 

@@ -10,8 +10,8 @@ const ENTRY_BYTES = 4096;
 const BATCH = 256;
 
 /**
- * Compares reading a whole log in order, with decoding and checks, against fetching the same bytes from one server and
- * discarding them.
+ * Compares reading a whole log in order, with decoding and checks, against fetching the same bytes from one
+ * server and discarding them.
  */
 export const read: Benchmark = {
   name: 'read',

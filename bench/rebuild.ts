@@ -116,8 +116,8 @@ function planning({ dir }: Setting, cluster: BenchCluster, resident: number[]): 
 }
 
 /**
- * Measures the lower bound for planning: a program fetches the same inventories from all servers concurrently and
- * discards them. This is the time that the servers need, which share the machine with the plan.
+ * Measures the lower bound for planning: a program fetches the same inventories from all servers concurrently
+ * and discards them. This is the time that the servers need, which share the machine with the plan.
  */
 function downloading(cluster: BenchCluster): Work {
   const program = join(import.meta.dirname, 'harness', 'download.js');

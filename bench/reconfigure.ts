@@ -7,8 +7,8 @@ import { etcdMissing } from './harness/etcdPeer.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 
 /**
- * Times a reconfiguration (seal, install, activate) on each kind of MetaStore, from the call until the new loglet
- * accepts appends.
+ * Times a reconfiguration (seal, install, activate) on each kind of MetaStore, from the call until the new
+ * loglet accepts appends.
  */
 export const reconfigure: Benchmark = {
   name: 'reconfigure',

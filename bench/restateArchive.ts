@@ -17,13 +17,16 @@ const GOAL = { lagMs: 1_000, latency: 1.05, megabytes: 300, callsPerSecond: 1_00
 const WARM_UP_MS = 8_000;
 const LAG_MS = 30_000;
 /**
- * Latency is compared at these fractions of the sustained rate. Restate batches its work under load, so the nodes
- * use most of their CPU at half that rate already, and calls then spend most of their time in queues.
+ * Latency is compared at these fractions of the sustained rate. Restate batches its work under load, so the
+ * nodes use most of their CPU at half that rate already, and calls then spend most of their time in queues.
  */
 const UTILIZATIONS = [0.5, 0.1];
 const PAIRS = 16;
 const INTERVAL_MS = 2_000;
-/** After a pause, the follower needs this long to archive the records of the pause. That work is not steady state. */
+/**
+ * After a pause, the follower needs this long to archive the records of the pause. That work is not steady
+ * state.
+ */
 const SETTLE_MS = 800;
 /** The longest time between two rounds of the follower. */
 const ROUND_MS = 700;
@@ -41,8 +44,9 @@ interface Running {
 }
 
 /**
- * Measures the record archive of a three-node Restate cluster: the archive's lag, its effect on call latency, and the
- * follower's memory use. The nodes, the service, the callers, the follower and the S3 server run on this machine.
+ * Measures the record archive of a three-node Restate cluster: the archive's lag, its effect on call latency,
+ * and the follower's memory use. The nodes, the service, the callers, the follower and the S3 server run on
+ * this machine.
  */
 export const restateArchive: Benchmark = {
   name: 'restate-archive',
@@ -83,8 +87,9 @@ export const restateArchive: Benchmark = {
 };
 
 /**
- * Gives the follower and the S3 server one core, and the cluster the others. In production they run on other machines
- * than the nodes, and slow the calls down only through their requests. Here they still share the disk.
+ * Gives the follower and the S3 server one core, and the cluster the others. In production they run on other
+ * machines than the nodes, and slow the calls down only through their requests. Here they still share the
+ * disk.
  */
 async function measureApart(setting: Setting, running: Running): Promise<Outcome> {
   const cores = listCores();
@@ -141,8 +146,8 @@ interface Interval {
 }
 
 /**
- * Pauses and resumes the follower during one continuous load. The ratio is the median over pairs of adjacent intervals,
- * so neither a slow drift of the machine nor a few disturbed intervals decide it.
+ * Pauses and resumes the follower during one continuous load. The ratio is the median over pairs of adjacent
+ * intervals, so neither a slow drift of the machine nor a few disturbed intervals decide it.
  */
 async function measureLatency({ say }: Setting, running: Running, rate: number): Promise<Outcome> {
   say(`latency at ${rate} calls/s, ${PAIRS} pairs of intervals`);
@@ -186,7 +191,9 @@ async function measureLatency({ say }: Setting, running: Running, rate: number):
       ...(running.s3Pids.length > 0 ? [await compareCpu('CPU of the S3 server', 's3')] : []),
     ],
     notes: [
-      `At ${rate} calls/s, the middle half of the ${PAIRS} latency ratios lies between ${sorted[PAIRS / 4]} and ${sorted.at(-1 - PAIRS / 4)}. The calls' p99 is ${ours.p99.toFixed(1)} ms, and ${measured.p99.toFixed(1)} ms with the follower paused.`,
+      `At ${rate} calls/s, the middle half of the ${PAIRS} latency ratios lies between ` +
+        `${sorted[PAIRS / 4]} and ${sorted.at(-1 - PAIRS / 4)}. The calls' p99 is ${ours.p99.toFixed(1)} ` +
+        `ms, and ${measured.p99.toFixed(1)} ms with the follower paused.`,
     ],
   };
 }
@@ -199,7 +206,8 @@ async function alternate(running: Running): Promise<{ alone: Interval[]; followe
     running.follower.pause();
     alone.push(await observeInterval(running));
     running.follower.resume();
-    // A resumed follower begins a round at once. The extra wait spreads the intervals over all phases of its rounds.
+    // A resumed follower begins a round at once. The extra wait spreads the intervals over all phases of its
+    // rounds.
     await sleep(SETTLE_MS + (ROUND_MS * pair) / PAIRS);
   }
   return { alone, followed };

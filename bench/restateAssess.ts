@@ -20,7 +20,9 @@ const PARTITIONS = 24;
 const SEGMENTS = 500;
 const ROUNDS = 3;
 
-/** Times the whole `assess` command on a healthy Restate cluster whose logs have been reconfigured many times. */
+/**
+ * Times the whole `assess` command on a healthy Restate cluster whose logs have been reconfigured many times.
+ */
 export const restateAssess: Benchmark = {
   name: 'restate-assess',
   isFullOnly: true,
@@ -47,7 +49,8 @@ export const restateAssess: Benchmark = {
         ...(await toLines(`${what}, later runs`, later)),
       ],
       notes: [
-        'later runs need fewer requests, because one query lists the loglets that the nodes have loaded since they started',
+        'later runs need fewer requests, ' +
+          'because one query lists the loglets that the nodes have loaded since they started',
       ],
     };
   },
@@ -82,7 +85,10 @@ async function addSegments(cluster: RestateCluster, wanted: number): Promise<num
   return total;
 }
 
-/** The sandbox has no backup, so `assess` asks for attention. A run that did not see every log working does not count. */
+/**
+ * The sandbox has no backup, so `assess` asks for attention. A run that did not see every log working does
+ * not count.
+ */
 async function assess(setting: Setting, config: string): Promise<CountedRun> {
   const run = await vlogDrCounted(setting, ['assess', '--json', '--config', config], { mayFail: true });
   if (run.code !== EXIT.attention) throw new Error(`assess exited with ${run.code}: ${run.stderr}`);

@@ -19,7 +19,10 @@ const ROUND_TRIP_MS = 50;
 const BACKLOG_MB = 300;
 const RECORD_BYTES = [64_000, 30_000_000];
 
-/** Measures how fast the follower archives a backlog of small or of very large records, over a near and a distant link. */
+/**
+ * Measures how fast the follower archives a backlog of small or of very large records, over a near and a
+ * distant link.
+ */
 export const restateLink: Benchmark = {
   name: 'restate-link',
   isFullOnly: true,
@@ -85,7 +88,10 @@ interface Backlog {
   readonly roundTripMs: number;
 }
 
-/** Archives the whole backlog into a new repository. The time includes the start of the follower and its first base. */
+/**
+ * Archives the whole backlog into a new repository. The time includes the start of the follower and its first
+ * base.
+ */
 async function archive(setting: Setting, backlog: Backlog): Promise<{ rate: number; peak: number }> {
   const { config, addresses, megabytes, roundTripMs } = backlog;
   setting.say(`archiving with a round trip of ${roundTripMs} ms`);

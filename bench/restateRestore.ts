@@ -27,9 +27,9 @@ const PARTITIONS = 4;
 const COUNTERS = Array.from({ length: 24 }, (_, index) => `counter/key-${index}`);
 
 /**
- * Measures `restore --to POINT` onto one empty Restate node, from the start of the command until the application answers
- * with its old state from every partition. The baseline downloads the same objects and discards them, and restarts the
- * restored node until it gives the same answers.
+ * Measures `restore --to POINT` onto one empty Restate node, from the start of the command until the
+ * application answers with its old state from every partition. The baseline downloads the same objects and
+ * discards them, and restarts the restored node until it gives the same answers.
  */
 export const restateRestore: Benchmark = {
   name: 'restate-restore',
@@ -216,7 +216,10 @@ function describeRound({ restore, answeredMs, downloadMs, startMs }: Round): str
   const slow = listSteps(restore).flatMap(({ step, startedAt = 0, finishedAt = 0 }) =>
     finishedAt - startedAt >= 100 ? [`${step} ${seconds(finishedAt - startedAt)}`] : [],
   );
-  return `answered after ${seconds(answeredMs)}, ended after ${seconds(restore.ms)} (${slow.join(', ')}); download ${seconds(downloadMs)}, start ${seconds(startMs)}`;
+  return (
+    `answered after ${seconds(answeredMs)}, ended after ${seconds(restore.ms)} (${slow.join(', ')}); ` +
+    `download ${seconds(downloadMs)}, start ${seconds(startMs)}`
+  );
 }
 
 /** Nodes inherit these settings from the environment. Returns a function that removes them. */

@@ -6,8 +6,8 @@ import { interleaved, type Work } from './harness/measure.ts';
 const GOAL = 3;
 
 /**
- * Measures the longest time that appends wait while a restore point is created, from the first pause request until the
- * last sequencer resumes. The baseline is the reconfiguration of one log in the same cluster.
+ * Measures the longest time that appends wait while a restore point is created, from the first pause request
+ * until the last sequencer resumes. The baseline is the reconfiguration of one log in the same cluster.
  */
 export const restorePoint: Benchmark = {
   name: 'restore-point',

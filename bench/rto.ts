@@ -9,8 +9,8 @@ import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 const ENTRIES = 2_000;
 
 /**
- * Measures the time from the loss of the MetaStore's data until an append is acknowledged again. The time includes two
- * whole commands: `rebuild-metastore --from-loglets --reconfigure` and `log append`.
+ * Measures the time from the loss of the MetaStore's data until an append is acknowledged again. The time
+ * includes two whole commands: `rebuild-metastore --from-loglets --reconfigure` and `log append`.
  */
 export const rto: Benchmark = {
   name: 'rto',
@@ -61,7 +61,10 @@ async function oursOn(setting: Setting, kind: 'file' | 'etcd'): Promise<Work> {
   };
 }
 
-/** Follows etcd's recovery procedure: restores one snapshot on every member, starts the members and writes a key. */
+/**
+ * Follows etcd's recovery procedure: restores one snapshot on every member, starts the members and writes a
+ * key.
+ */
 async function restored(setting: Setting): Promise<Work> {
   const etcdctl = findProgram('etcdctl') ?? '';
   const etcd = await startEtcd(setting);

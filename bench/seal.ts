@@ -16,8 +16,8 @@ interface Samples {
 }
 
 /**
- * Seals the last loglets of many logs at once, as after the loss of a region: first with all servers running, then with
- * two unreachable.
+ * Seals the last loglets of many logs at once, as after the loss of a region: first with all servers running,
+ * then with two unreachable.
  */
 export const seal: Benchmark = {
   name: 'seal',
@@ -35,7 +35,8 @@ export const seal: Benchmark = {
     return {
       lines,
       notes: [
-        `an unreachable server costs one timeout, here ${timeoutMs} ms, during which the other servers do their work`,
+        `an unreachable server costs one timeout, here ${timeoutMs} ms, ` +
+          'during which the other servers do their work',
       ],
     };
   },
@@ -68,8 +69,8 @@ async function measure(
 type Servers = ReadonlyMap<LogServer['serverId'], LogServer>;
 
 /**
- * Times an action with a new client. Like a newly started command, the client does not yet know which servers are
- * unreachable.
+ * Times an action with a new client. Like a newly started command, the client does not yet know which servers
+ * are unreachable.
  */
 async function withNewClient(
   cluster: BenchCluster,

@@ -20,8 +20,8 @@ const BATCH = 256;
 const ENTRY_BYTES = 4_096;
 
 /**
- * Measures the cost of signing and verification with a directory repository. With a remote repository, the relative
- * cost would be smaller.
+ * Measures the cost of signing and verification with a directory repository. With a remote repository, the
+ * relative cost would be smaller.
  */
 export const signing: Benchmark = {
   name: 'signing',

@@ -23,8 +23,9 @@ const LAYOUTS: Readonly<Record<string, SuccessorRequest>> = {
 };
 
 /**
- * Measures the throughput of one log in each layout, and the CPU time of its busiest server. All servers share this
- * machine, so more stripes cannot add throughput here. The CPU time shows what limits a log on separate machines.
+ * Measures the throughput of one log in each layout, and the CPU time of its busiest server. All servers
+ * share this machine, so more stripes cannot add throughput here. The CPU time shows what limits a log on
+ * separate machines.
  */
 export const stripes: Benchmark = {
   name: 'stripes',

@@ -8,8 +8,9 @@ import { interleaved, statisticsOf } from './harness/measure.ts';
 const GOAL_MS = 0.1;
 
 /**
- * Measures the overhead that the virtual log adds to an append: the time that each append spends outside the LogServer
- * client. Subtracting the percentiles of appends with and without the virtual log would measure only network noise.
+ * Measures the overhead that the virtual log adds to an append: the time that each append spends outside the
+ * LogServer client. Subtracting the percentiles of appends with and without the virtual log would measure
+ * only network noise.
  */
 export const virtualisation: Benchmark = {
   name: 'virtualisation',

@@ -1,20 +1,28 @@
-// The public API of the `vlog-dr` package. This file imports nothing, because the package's type declarations and
-// docs/reference/library.md are generated from it.
+// The public API of the `vlog-dr` package. This file imports nothing, because the package's type declarations
+// and docs/reference/library.md are generated from it.
 
 export interface ConnectOptions {
   /** The path of the configuration file. By default it is found as the `vlog-dr` command finds it. */
   readonly config?: string;
   /** The name of the cluster, if the file describes several. */
   readonly cluster?: string;
-  /** Called with problems that do not fail a call, such as an unreachable repository or a chain that cannot be cached. */
+  /**
+   * Called with problems that do not fail a call, such as an unreachable repository or a chain that cannot be
+   * cached.
+   */
   readonly onWarning?: (message: string) => void;
 }
 
-/** Reads the configuration. It does not contact the cluster, so connection errors appear at the first call. */
+/**
+ * Reads the configuration. It does not contact the cluster, so connection errors appear at the first call.
+ */
 export declare function connect(options?: ConnectOptions): Promise<Cluster>;
 
 export interface Cluster extends AsyncDisposable {
-  /** Returns a client for one log. Keep and reuse it: the entries of one client appear in the log in the order of its calls. */
+  /**
+   * Returns a client for one log. Keep and reuse it: the entries of one client appear in the log in the order
+   * of its calls.
+   */
   log(name: string): Log;
   /** Creates a log. Fails if the cluster has any trace of a log with that name. */
   createLog(name: string): Promise<Log>;
@@ -43,8 +51,8 @@ export interface FollowOptions {
 
 export interface ReconfigureOptions {
   /**
-   * The kind of the new loglet. By default the log keeps its kind. `zookeeper` fails unless the last loglet was created
-   * with the ensemble in the configuration, which a reconfiguration without options achieves.
+   * The kind of the new loglet. By default the log keeps its kind. `zookeeper` fails unless the last loglet
+   * was created with the ensemble in the configuration, which a reconfiguration without options achieves.
    */
   readonly kind?: 'native' | 'striped' | 'zookeeper';
   /** The servers of the new loglet. By default the configured policy chooses them. */
@@ -56,26 +64,34 @@ export interface ReconfigureOptions {
 export interface Log {
   readonly name: string;
   /**
-   * Resolves with the entry's position once it is durable. Appends continue while the MetaStore is down, and when servers fail.
-   * After `E_APPEND_FAILED` the entry is certainly not in the log. After `E_OUTCOME_UNKNOWN` it may be, so a retry can duplicate it.
+   * Resolves with the entry's position once it is durable. Appends continue while the MetaStore is down, and
+   * when servers fail. After `E_APPEND_FAILED` the entry is certainly not in the log. After
+   * `E_OUTCOME_UNKNOWN` it may be, so a retry can duplicate it.
    */
   append(entry: Uint8Array | string): Promise<bigint>;
   /**
-   * Yields entries in order and without gaps, up to the current end of the log. An entry that has been returned never disappears.
-   * Throws `E_UNREACHABLE` if unreachable servers may have more entries.
+   * Yields entries in order and without gaps, up to the current end of the log. An entry that has been
+   * returned never disappears. Throws `E_UNREACHABLE` if unreachable servers may have more entries.
    */
   read(options?: ReadOptions): AsyncIterable<Entry>;
   /** Like `read`, but then waits for new entries until the signal is aborted. */
   follow(options?: FollowOptions): AsyncIterable<Entry>;
-  /** Returns the position after the last entry. Every entry that was acknowledged before the call is below it. */
+  /**
+   * Returns the position after the last entry. Every entry that was acknowledged before the call is below it.
+   */
   checkTail(): Promise<bigint>;
   /** Permanently deletes all entries below a position. */
   trim(before: bigint): Promise<void>;
-  /** Seals the last loglet and continues in a new one, for example to leave a slow server. Appends wait in the meantime. */
+  /**
+   * Seals the last loglet and continues in a new one, for example to leave a slow server. Appends wait in the
+   * meantime.
+   */
   reconfigure(options?: ReconfigureOptions): Promise<void>;
 }
 
-/** The error that any call may throw. The meaning of a `code` never changes; docs/errors.md lists them all. */
+/**
+ * The error that any call may throw. The meaning of a `code` never changes; docs/errors.md lists them all.
+ */
 export interface LogError extends Error {
   readonly code: string;
   /** The suggested next step. */

@@ -33,7 +33,10 @@ import type { App } from './verbs/app.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** Builds the dependencies that a command receives. `cleanUp` closes everything that was opened, in reverse order. */
+/**
+ * Builds the dependencies that a command receives. `cleanUp` closes everything that was opened, in reverse
+ * order.
+ */
 export async function createApp(
   values: Values,
   { version, typed }: { readonly version: string; readonly typed: Typed },

@@ -110,7 +110,8 @@ const COMMANDS = [
     args: '[NAME...]',
     summary: 'print the JSON Schema of a result or of the configuration',
     description:
-      "Prints the schema of a command's --json result, or of the configuration file (`config`). Without a name, it lists all schemas.",
+      "Prints the schema of a command's --json result, or of the configuration file (`config`). " +
+      'Without a name, it lists all schemas.',
     examples: ['vlog-dr schema assess', 'vlog-dr schema config > vlog-dr.schema.json'],
     load: async () => (await import('./schemas.ts')).schemaCommand,
   },
@@ -119,7 +120,8 @@ const COMMANDS = [
     args: '<SHELL> [KIND]',
     summary: 'print a shell completion script or the man page',
     description:
-      'SHELL is bash, zsh or fish, or `man` for the man page. The scripts call `completion names KIND` to look up names.',
+      'SHELL is bash, zsh or fish, or `man` for the man page. ' +
+      'The scripts call `completion names KIND` to look up names.',
     examples: ['vlog-dr completion bash > vlog-dr.bash'],
     load: async () => (await import('./completion.ts')).completionCommand,
   },

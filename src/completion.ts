@@ -15,13 +15,18 @@ interface Completions {
   readonly groups: Readonly<Record<string, readonly string[]>>;
   /** Long flags of each command, the global ones included. */
   readonly flags: Readonly<Record<string, readonly string[]>>;
-  /** The kind of name that each command takes as arguments. `vlog-dr completion names KIND` prints the names. */
+  /**
+   * The kind of name that each command takes as arguments. `vlog-dr completion names KIND` prints the names.
+   */
   readonly kinds: Readonly<Record<string, string>>;
 }
 
 const SHELLS: Readonly<Record<string, (completions: Completions) => string>> = { bash, zsh, fish };
 
-/** Implements `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts call. */
+/**
+ * Implements `completion bash|zsh|fish`, `completion man`, and `completion names KIND`, which the scripts
+ * call.
+ */
 export const completionCommand: Command<App, 'completion'> = async (app, [what = '', kind = ''], options) => {
   await app.out.bytes(await textOf(app, what, kind, options));
   return EXIT.done;
@@ -142,7 +147,8 @@ function manPage(commands: readonly CommandSpec[], version: string): string {
     '.SH SYNOPSIS',
     '\\fBvlog\\-dr\\fR \\fICOMMAND\\fR [\\fIOPTIONS\\fR]',
     '.SH DESCRIPTION',
-    '\\fBvlog\\-dr guide\\fR assesses the cluster, reports what is wrong, and walks you through the recovery.',
+    '\\fBvlog\\-dr guide\\fR assesses the cluster, reports what is wrong, ' +
+      'and walks you through the recovery.',
     'A recovery changes nothing until you have seen its plan and confirmed it.',
     '.SH COMMANDS',
     ...commands.flatMap(manSection),
@@ -181,8 +187,8 @@ function plain(text: string): string {
 }
 
 /**
- * Looks up names for shell completion in the cluster or on this machine, by kind. Each lookup sends as few requests as
- * possible.
+ * Looks up names for shell completion in the cluster or on this machine, by kind. Each lookup sends as few
+ * requests as possible.
  */
 const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<readonly string[]>>> = {
   logs,
@@ -200,8 +206,8 @@ const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<rea
 };
 
 /**
- * Returns no names if the kind is unknown or the lookup fails, because completion must not print errors into the line
- * being typed.
+ * Returns no names if the kind is unknown or the lookup fails, because completion must not print errors into
+ * the line being typed.
  */
 async function knownNames(app: App, kind: string, options: Options): Promise<readonly string[]> {
   if (!Object.hasOwn(KNOWN, kind)) return [];

@@ -41,7 +41,8 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
     log,
     createLog: (name) =>
       calls.run(async () => {
-        // The client that creates the first log may be the first to use the repository, so connect with `create`.
+        // The client that creates the first log may be the first to use the repository, so connect with
+        // `create`.
         const making = await open(true);
         try {
           const { cluster } = making.connection;
@@ -57,8 +58,8 @@ export const connect: typeof api.connect = async ({ onWarning = () => {}, ...fla
 };
 
 /**
- * Tracks the running calls of one client. Closing waits for them, because an aborted call would have an unknown
- * outcome.
+ * Tracks the running calls of one client. Closing waits for them, because an aborted call would have an
+ * unknown outcome.
  */
 class Calls {
   readonly #running = new Set<Promise<unknown>>();

@@ -13,9 +13,10 @@ interface Peer {
 }
 
 /**
- * A LogServer's clients for the other servers. Their addresses come from a configuration file, which is reloaded when
- * it changes. Servers are added to a running cluster, and a server that lost its machine returns at a new address.
- * Without the reload, no entry could be stored on such a server until all others were restarted.
+ * A LogServer's clients for the other servers. Their addresses come from a configuration file, which is
+ * reloaded when it changes. Servers are added to a running cluster, and a server that lost its machine
+ * returns at a new address. Without the reload, no entry could be stored on such a server until all others
+ * were restarted.
  */
 export class Peers {
   readonly #file: string;
@@ -29,7 +30,10 @@ export class Peers {
     this.#warn = warn;
   }
 
-  /** Throws `E_CONFIG` for an unusable file, because a server should not start with peers that it can never reach. */
+  /**
+   * Throws `E_CONFIG` for an unusable file, because a server should not start with peers that it can never
+   * reach.
+   */
   static async from(file: string, warn: (message: string) => void): Promise<Peers> {
     const peers = new Peers(file, warn);
     await peers.#load();

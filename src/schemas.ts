@@ -198,7 +198,10 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   verify: z.union([verificationSchema, ackedResultSchema]),
 };
 
-/** The schema of every `--json` result by command name, as `vlog-dr schema` lists them. `runs list` is `runs-list`. */
+/**
+ * The schema of every `--json` result by command name, as `vlog-dr schema` lists them. `runs list` is
+ * `runs-list`.
+ */
 export const RESULT_SCHEMAS = withEarlierSchemas(CURRENT_SCHEMAS, registersResultSchema);
 
 /** The fields that every document has in addition to its result. */

@@ -27,7 +27,10 @@ interface Context {
   readonly log: (line: string) => void;
 }
 
-/** `serve logserver`: serves a store over the network, with a sequencer for the loglets that are assigned to it. */
+/**
+ * `serve logserver`: serves a store over the network, with a sequencer for the loglets that are assigned to
+ * it.
+ */
 export async function serveLogServer(
   launch: LogServerLaunch,
   context: Context & { readonly version: string },
@@ -83,8 +86,8 @@ export async function serveMetaStore(
 }
 
 /**
- * Ignores SIGHUP. It conventionally asks a server to reload its files; ours reload them automatically and must not
- * exit.
+ * Ignores SIGHUP. It conventionally asks a server to reload its files; ours reload them automatically and
+ * must not exit.
  */
 function outlivingHangUps(server: Omit<RunningServer, 'stop'>, stop: () => Promise<void>): RunningServer {
   const onHangUp = () => {};
@@ -145,14 +148,18 @@ function readSecret(file: string): string {
   }
 }
 
-/** Serves `GET /metrics` for Prometheus, and `GET /health` (200 if healthy, otherwise 503). Neither exposes secrets. */
+/**
+ * Serves `GET /metrics` for Prometheus, and `GET /health` (200 if healthy, otherwise 503). Neither exposes
+ * secrets.
+ */
 export const serveMetrics: App['serveMetrics'] = async ({ host, port, metrics, isHealthy }) => {
   const { Counter, Gauge, Registry } = await import('prom-client');
   const page = async (all: readonly Metric[]) => {
     // Each scrape gets a new registry, so that series that no longer exist disappear from the page.
     const registry = new Registry();
     for (const { name, help, type, samples } of all) {
-      // A metric without samples would be printed as 0, and an unmeasured margin must not look like a margin of zero.
+      // A metric without samples would be printed as 0, and an unmeasured margin must not look like a margin
+      // of zero.
       if (samples.length === 0) continue;
       const labelNames = [...new Set(samples.flatMap(({ labels }) => Object.keys(labels)))];
       const settings = { name, help, labelNames, registers: [registry] };
@@ -187,8 +194,8 @@ export const serveMetrics: App['serveMetrics'] = async ({ host, port, metrics, i
 const TIMEOUT_MS = 10_000;
 
 /**
- * Sends a heartbeat to a dead man's switch, or a message to a webhook. Throws if the request is not accepted. Errors
- * never include the URL, because it may hold a secret.
+ * Sends a heartbeat to a dead man's switch, or a message to a webhook. Throws if the request is not accepted.
+ * Errors never include the URL, because it may hold a secret.
  */
 export const ping: App['ping'] = async (url, told) => {
   const timeout = AbortSignal.timeout(TIMEOUT_MS);

@@ -1,7 +1,8 @@
 import { readdirSync } from 'node:fs';
 
 /**
- * Assigns every test file to a suite. `npm test` runs `quick`, and `npm run test:NAME` runs each of the others.
+ * Assigns every test file to a suite. `npm test` runs `quick`, and `npm run test:NAME` runs each of the
+ * others.
  *
  * An entry is a directory under `test/`, or a file without `.test.ts`. The most specific entry wins. In
  * addition, a file directly in `test/` is quick, and a file named `*.extended.test.ts` is extended.
@@ -43,7 +44,9 @@ export const SUITES = {
     'integration/operations/keys',
     'integration/operations/membership',
   ],
-  /** Remote nodes and cloud storage. These tests need root, `.ci/install-remote` and `.ci/install-azurite`. */
+  /**
+   * Remote nodes and cloud storage. These tests need root, `.ci/install-remote` and `.ci/install-azurite`.
+   */
   remote: ['integration/cloud/', 'integration/restate/kubernetes', 'integration/restate/ssh'],
   /** A rolling upgrade from the last release. Building that release needs the registry. */
   upgrade: ['compat/slow/lastRelease'],

@@ -3,8 +3,8 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 
 /**
- * The layers of `src`, lowest first. A file may import only from its own layer and lower ones, and this includes type
- * imports. Files outside these layers wire everything together.
+ * The layers of `src`, lowest first. A file may import only from its own layer and lower ones, and this
+ * includes type imports. Files outside these layers wire everything together.
  */
 const LAYERS = [
   'core',
@@ -22,8 +22,8 @@ const LAYERS = [
 ];
 
 /**
- * Directories whose code must not use the clock, randomness, files or sockets, with the only packages that each may
- * import.
+ * Directories whose code must not use the clock, randomness, files or sockets, with the only packages that
+ * each may import.
  */
 const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['zod', '@node-rs/crc32', 'node:crypto', 'node:zlib'],
@@ -41,8 +41,8 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * A plan is a pure function of the observation. Everything that it imports, directly or indirectly, must be in these
- * paths.
+ * A plan is a pure function of the observation. Everything that it imports, directly or indirectly, must be
+ * in these paths.
  */
 const PURE = [
   'src/core/',
@@ -86,7 +86,10 @@ const BANS: readonly {
   },
 ];
 
-/** What a verb offers to other verbs: the functions in its `index.ts`, and the schemas of its plans and results. */
+/**
+ * What a verb offers to other verbs: the functions in its `index.ts`, and the schemas of its plans and
+ * results.
+ */
 const ENTRY_POINT = /^src\/verbs\/[^/]+\/index\.ts$/;
 const DOCUMENTS = /\/(schema|results?)\.ts$/;
 
@@ -235,8 +238,8 @@ function cycles(): string[][] {
 }
 
 /**
- * Returns a file's transitive imports, including type imports. The file itself is included only if it is part of a
- * cycle.
+ * Returns a file's transitive imports, including type imports. The file itself is included only if it is part
+ * of a cycle.
  */
 function reachedFrom(start: string): Set<string> {
   const seen = new Set<string>();
@@ -250,7 +253,8 @@ function reachedFrom(start: string): Set<string> {
 }
 
 /**
- * Returns a file and its transitive imports. Type-only imports are left out, because they have no effect at run time.
+ * Returns a file and its transitive imports. Type-only imports are left out, because they have no effect at
+ * run time.
  */
 function closure(start: string): Set<string> {
   const seen = new Set<string>();
@@ -266,7 +270,8 @@ function closure(start: string): Set<string> {
 function banned(file: string): string[] {
   const isQuiet = quietIn(file) !== undefined;
   const text = code(texts.get(file) ?? '');
-  // Notes and checker directives appear in comments, which `code` strips, so they are matched against the raw text.
+  // Notes and checker directives appear in comments, which `code` strips, so they are matched against the raw
+  // text.
   const raw = texts.get(file) ?? '';
   return BANS.flatMap(({ what, pattern, isAnywhere }) => {
     if (!isQuiet && !isAnywhere) return [];

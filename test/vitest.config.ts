@@ -6,8 +6,9 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { AGAIN_ON_ETCD, findSuite, SUITES, TEST_FILES } from './suites.ts';
 
 /**
- * Restate also reads its settings from the environment. By default, a node polls for new metadata every ten seconds,
- * and trusts a newly started node after five. With those defaults, the tests would spend most of their time waiting.
+ * Restate also reads its settings from the environment. By default, a node polls for new metadata every ten
+ * seconds, and trusts a newly started node after five. With those defaults, the tests would spend most of
+ * their time waiting.
  */
 const IMPATIENT = {
   RESTATE_METADATA_UPDATE_INTERVAL: '500ms',
@@ -21,8 +22,8 @@ const IMPATIENT = {
 };
 
 /**
- * Vitest starts the largest files first. The drills file is small but takes minutes, so it would otherwise run alone at
- * the end.
+ * Vitest starts the largest files first. The drills file is small but takes minutes, so it would otherwise
+ * run alone at the end.
  */
 class DrillsFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -61,7 +62,10 @@ function project(name: string, files: readonly string[], settings: Settings = {}
   return files.length === 0 ? [] : [{ extends: true as const, test: { name, include, ...settings } }];
 }
 
-/** Splits a suite into Vitest projects, by the settings that its files need. Each name starts with the suite's. */
+/**
+ * Splits a suite into Vitest projects, by the settings that its files need. Each name starts with the
+ * suite's.
+ */
 function listProjects(suite: string) {
   const files = TEST_FILES.filter((file) => findSuite(file) === suite);
   const under = (directory: string) => files.filter((file) => file.startsWith(directory));
@@ -74,7 +78,8 @@ function listProjects(suite: string) {
     ...project(`${suite}:etcd`, suite === 'extended' && runsEtcd ? AGAIN_ON_ETCD : [], {
       env: { TEST_METASTORE: 'etcd' },
     }),
-    // Restate runs separately from the other tests, because nodes that get no CPU time consider each other dead.
+    // Restate runs separately from the other tests, because nodes that get no CPU time consider each other
+    // dead.
     ...project(`${suite}:restate`, restate, {
       env: process.env.npm_lifecycle_event === 'restate:disasters' ? {} : IMPATIENT,
       sequence: { groupOrder: 1 },
@@ -86,14 +91,15 @@ function listProjects(suite: string) {
 export default defineConfig({
   test: {
     root: new URL('..', import.meta.url).pathname,
-    // Half of a run is spent waiting for processes, so use two workers even on two cores. With three, servers become
-    // slow enough to appear unreachable.
+    // Half of a run is spent waiting for processes, so use two workers even on two cores. With three, servers
+    // become slow enough to appear unreachable.
     maxWorkers: 2,
     // These timeouts only guard against hangs. They are generous because machines are shared and slow.
     testTimeout: 600_000,
     hookTimeout: 600_000,
     expect: { poll: { timeout: 60_000 } },
-    // Test files share the modules that a worker has loaded. Otherwise, a small file spends half its time on loading.
+    // Test files share the modules that a worker has loaded. Otherwise, a small file spends half its time on
+    // loading.
     isolate: false,
     sequence: { sequencer: DrillsFirst },
     globalSetup: ['test/support/s3/globalSetup.ts'],

@@ -15,9 +15,14 @@ export interface Setting {
   readonly dir: string;
   /** Prints a progress message. */
   readonly say: (text: string) => void;
-  /** Registers a cleanup that runs when the benchmark ends, even if it fails. Cleanups run in reverse order. */
+  /**
+   * Registers a cleanup that runs when the benchmark ends, even if it fails. Cleanups run in reverse order.
+   */
   readonly defer: (undo: () => Promise<unknown>) => void;
-  /** Starts a resource once for all benchmarks that use the same key. Its cleanups run when the whole run ends. */
+  /**
+   * Starts a resource once for all benchmarks that use the same key. Its cleanups run when the whole run
+   * ends.
+   */
   readonly shared: <T>(key: string, start: (setting: Setting) => Promise<T>) => Promise<T>;
 }
 
@@ -41,7 +46,8 @@ export interface Outcome {
 export interface Benchmark {
   readonly name: string;
   /**
-   * Marks a benchmark that is meaningless at a small size. `--quick` skips it unless it is named on the command line.
+   * Marks a benchmark that is meaningless at a small size. `--quick` skips it unless it is named on the
+   * command line.
    */
   readonly isFullOnly?: true;
   run(setting: Setting): Promise<Outcome>;

@@ -15,7 +15,9 @@ export const LOG = logId('1');
 /** Resolves when every benchmark that has asked for the shared cluster has ended. */
 let lastTurn = Promise.resolve();
 
-/** A cluster of real processes, started through the CLI as a user would start it. This process is its client. */
+/**
+ * A cluster of real processes, started through the CLI as a user would start it. This process is its client.
+ */
 export class BenchCluster {
   readonly dir: string;
   readonly connection: Connection;
@@ -41,8 +43,9 @@ export class BenchCluster {
   }
 
   /**
-   * Returns a cluster for a benchmark that damages no server and tolerates entries from other benchmarks. In a quick
-   * run, such benchmarks take turns on one small cluster, because starting a cluster takes longer than running them.
+   * Returns a cluster for a benchmark that damages no server and tolerates entries from other benchmarks. In
+   * a quick run, such benchmarks take turns on one small cluster, because starting a cluster takes longer
+   * than running them.
    */
   static async reusable(setting: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
     if (!setting.quick) return await BenchCluster.up(setting, name, ...flags);

@@ -89,7 +89,10 @@ async function keysBelow({ client, bucket }: S3Peer, Prefix: string): Promise<st
   return keys;
 }
 
-/** Runs restic with a repository directory on the same disk. Restic's format deduplicates and encrypts the data. */
+/**
+ * Runs restic with a repository directory on the same disk. Restic's format deduplicates and encrypts the
+ * data.
+ */
 export class Restic {
   readonly #path: string;
   readonly #dir: string;

@@ -2,7 +2,10 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { Setting } from './benchmark.ts';
 
-/** Starts a TCP proxy to a loopback address that adds `roundTripMs` and limits no bandwidth. Returns its address. */
+/**
+ * Starts a TCP proxy to a loopback address that adds `roundTripMs` and limits no bandwidth. Returns its
+ * address.
+ */
 export async function startDelayedLink(
   { defer }: Setting,
   address: string,

@@ -1,8 +1,8 @@
 import { Agent } from 'undici';
 
 /**
- * `node download.js BODY URL…` posts the body to all URLs concurrently, discards the responses and prints their total
- * size. Benchmarks use its run time as a lower bound, so it loads no other code.
+ * `node download.js BODY URL…` posts the body to all URLs concurrently, discards the responses and prints
+ * their total size. Benchmarks use its run time as a lower bound, so it loads no other code.
  */
 const [, , request = '', ...urls] = process.argv;
 const agent = new Agent();

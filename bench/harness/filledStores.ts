@@ -27,14 +27,15 @@ export interface Fill {
 const COMMIT_WRITES = 4_096;
 const NODESET = 3;
 /**
- * A descriptor holds the digest of the chain that it extends. Computing the full digest for every version of a long
- * chain would take quadratic time. No benchmark reads the digest, so it covers only this many of the last segments.
+ * A descriptor holds the digest of the chain that it extends. Computing the full digest for every version of
+ * a long chain would take quadratic time. No benchmark reads the digest, so it covers only this many of the
+ * last segments.
  */
 const DIGESTED_SEGMENTS = 1;
 
 /**
- * Computes a descriptor's digest, and caches the canonical JSON of the descriptor and of the objects that it shares with
- * others. Serializing them again for every copy would take most of the time.
+ * Computes a descriptor's digest, and caches the canonical JSON of the descriptor and of the objects that it
+ * shares with others. Serializing them again for every copy would take most of the time.
  */
 const digestAndCache = digestsOnce<Descriptor>((descriptor) => [
   ...descriptor.nodeset,
@@ -44,11 +45,11 @@ const digestAndCache = digestsOnce<Descriptor>((descriptor) => [
 ]).of;
 
 /**
- * Builds logs by writing directly to a cluster's stores, and returns their chains. This is faster than running real
- * reconfigurations, and stores the same records.
+ * Builds logs by writing directly to a cluster's stores, and returns their chains. This is faster than
+ * running real reconfigurations, and stores the same records.
  *
- * Every segment holds one entry, and every segment but the last is sealed and closed. The servers are stopped during
- * the writes and restarted afterwards. No register is written.
+ * Every segment holds one entry, and every segment but the last is sealed and closed. The servers are stopped
+ * during the writes and restarted afterwards. No register is written.
  */
 export async function fillStores(cluster: BenchCluster, fill: Fill): Promise<Chain[]> {
   const ids = cluster.logServers.map(({ id }) => id);

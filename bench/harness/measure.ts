@@ -11,8 +11,8 @@ export interface Measured {
 }
 
 /**
- * One operation to measure. If only part of the call should count, `run` returns the duration of that part. Setup and
- * cleanup go into `before` and `after`, which are not timed.
+ * One operation to measure. If only part of the call should count, `run` returns the duration of that part.
+ * Setup and cleanup go into `before` and `after`, which are not timed.
  */
 export interface Work {
   readonly name: string;
@@ -22,8 +22,9 @@ export interface Work {
 }
 
 /**
- * Runs the operations in alternating rounds (A B A B …), so that other load on the machine affects them equally. The
- * operations are concurrent tasks of one `Bench`, and a `Baton` lets only one of them run at a time.
+ * Runs the operations in alternating rounds (A B A B …), so that other load on the machine affects them
+ * equally. The operations are concurrent tasks of one `Bench`, and a `Baton` lets only one of them run at a
+ * time.
  */
 export async function interleaved(
   works: readonly Work[],

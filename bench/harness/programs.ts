@@ -6,8 +6,8 @@ import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 
 /**
- * The package root, which npm makes the working directory. It cannot be derived from this file's path, because the
- * compiled benchmarks run from another location.
+ * The package root, which npm makes the working directory. It cannot be derived from this file's path,
+ * because the compiled benchmarks run from another location.
  */
 export const ROOT = process.cwd();
 export const BIN = join(ROOT, 'bin', 'vlog-dr.js');
@@ -19,8 +19,8 @@ export function findProgram(name: string): string | undefined {
 }
 
 /**
- * Finds the native `restatectl` binary. The wrapper in Restate's npm package adds a Node process, which would make the
- * comparison unfair.
+ * Finds the native `restatectl` binary. The wrapper in Restate's npm package adds a Node process, which would
+ * make the comparison unfair.
  */
 export function findRestatectl(): string | undefined {
   const platform = `${process.platform}-${process.arch}`;
@@ -46,8 +46,8 @@ export interface Ran {
 }
 
 /**
- * Runs a program to completion, as a user would. `stdoutFile` redirects large output so that this process does not
- * handle it.
+ * Runs a program to completion, as a user would. `stdoutFile` redirects large output so that this process
+ * does not handle it.
  */
 export async function runProgram(
   path: string,
@@ -99,8 +99,8 @@ export async function versionOf(path: string | undefined, ...args: string[]): Pr
 }
 
 /**
- * Reads a process's peak resident memory from the kernel. The value disappears when the process exits, so the caller
- * polls it.
+ * Reads a process's peak resident memory from the kernel. The value disappears when the process exits, so the
+ * caller polls it.
  */
 function residentPeakMb(pid: number | undefined): number {
   try {

@@ -29,7 +29,10 @@ export class RestateCalls {
     });
   }
 
-  /** Makes calls at `rate`, or as fast as the cluster answers if that is slower. Returns the achieved calls per second. */
+  /**
+   * Makes calls at `rate`, or as fast as the cluster answers if that is slower. Returns the achieved calls
+   * per second.
+   */
   async sustain(rate: number, forMs: number): Promise<number> {
     const began = performance.now();
     let started = 0;

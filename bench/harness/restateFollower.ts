@@ -69,8 +69,8 @@ export class RestateFollower {
   }
 
   /**
-   * Samples the archive lag in milliseconds: the time since the newest moment that is completely archived. A disaster
-   * would lose the records of that interval. A slow answer does not delay the next sample.
+   * Samples the archive lag in milliseconds: the time since the newest moment that is completely archived. A
+   * disaster would lose the records of that interval. A slow answer does not delay the next sample.
    */
   async sampleLag(forMs: number): Promise<number[]> {
     const samples = Array.from({ length: Math.floor(forMs / SAMPLE_MS) }, async (_, index) => {

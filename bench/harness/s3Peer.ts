@@ -19,8 +19,8 @@ export function s3Missing(): string[] {
 }
 
 /**
- * Creates a bucket on a real S3 server on loopback, and puts the server's credentials into the environment of this
- * process and its children. The benchmarks of a quick run share one server.
+ * Creates a bucket on a real S3 server on loopback, and puts the server's credentials into the environment of
+ * this process and its children. The benchmarks of a quick run share one server.
  */
 export async function startS3(setting: Setting): Promise<S3Peer> {
   const { defer, quick, shared } = setting;

@@ -28,13 +28,16 @@ interface GlobalFlags {
 export interface Output {
   /** If true, every item is listed, however long the output becomes. */
   readonly isVerbose: boolean;
-  /** Prints one JSON document with `--json`. Otherwise prints the first text that fits the screen, followed by `next`. */
+  /**
+   * Prints one JSON document with `--json`. Otherwise prints the first text that fits the screen, followed by
+   * `next`.
+   */
   result(value: object, text: () => string | readonly string[], next?: Advice): void;
   /** Prints one record of a streaming command: a JSON document on one line, or one line of text. */
   line(value: object, text: string): void;
   /**
-   * Prints one of a series of observations. Redraws the screen if the terminal supports it, and otherwise acts like
-   * `line`.
+   * Prints one of a series of observations. Redraws the screen if the terminal supports it, and otherwise
+   * acts like `line`.
    */
   update(
     value: object,
@@ -88,8 +91,8 @@ interface MetricsLaunch {
 }
 
 /**
- * The command line as it was typed. Suggested commands reuse its flags, so that they can be pasted and address the same
- * cluster.
+ * The command line as it was typed. Suggested commands reuse its flags, so that they can be pasted and
+ * address the same cluster.
  */
 export interface Typed {
   readonly command: NextCommand;
@@ -101,7 +104,10 @@ export interface Typed {
   readonly sandbox?: string;
 }
 
-/** The terminal and the process. Every command gets these; `main` builds them, so that commands import no driver. */
+/**
+ * The terminal and the process. Every command gets these; `main` builds them, so that commands import no
+ * driver.
+ */
 export interface Cli {
   readonly flags: GlobalFlags;
   readonly out: Output;
@@ -117,7 +123,9 @@ export interface Cli {
   /** Aborted on the first interrupt. */
   readonly signal: AbortSignal;
   readonly stdin: { readonly isTerminal: boolean; readonly chunks: AsyncIterable<Uint8Array> };
-  /** Registers a clean-up that runs when the command ends, even on failure. Clean-ups run in reverse order. */
+  /**
+   * Registers a clean-up that runs when the command ends, even on failure. Clean-ups run in reverse order.
+   */
   defer(cleanUp: () => Promise<void>): void;
 }
 
@@ -132,7 +140,10 @@ export interface Files {
   readText(file: string): Promise<string>;
   /** Creates the file; never overwrites one. */
   writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
-  /** Atomically and durably replaces a file that only the caller uses, and creates its directory. Throws `E_DISK`. */
+  /**
+   * Atomically and durably replaces a file that only the caller uses, and creates its directory. Throws
+   * `E_DISK`.
+   */
   writeLines(file: string, lines: AsyncIterable<string>): Promise<void>;
 }
 
@@ -141,7 +152,10 @@ export interface Clusters {
   /** Throws `E_USAGE` for a Restate cluster. */
   config(): Promise<Config>;
   anyConfig(): Promise<AnyConfig>;
-  /** With `create`, a repository that has never been used is given an identity. Commands that create things set it. */
+  /**
+   * With `create`, a repository that has never been used is given an identity. Commands that create things
+   * set it.
+   */
   connect(request?: { readonly create: boolean }): Promise<Connection>;
   /** For commands that work on every engine. */
   connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
@@ -155,9 +169,15 @@ export interface Stores {
   openMetaStore(url: string, config: Config): Promise<MetaStore>;
   /** Manages the members of the configured MetaStore as processes with data directories. */
   openMetaStoreAdmin(config: Config): Promise<MetaStoreAdmin>;
-  /** Manages the etcd that holds Restate's registers. Returns `undefined` if Restate stores them in its own nodes. */
+  /**
+   * Manages the etcd that holds Restate's registers. Returns `undefined` if Restate stores them in its own
+   * nodes.
+   */
   openRegisterStoreAdmin(config: RestateConfig): Promise<RegisterStoreAdmin | undefined>;
-  /** Lists the contents of a stopped LogServer's data directory. Writes nothing, and fails if a process has it open. */
+  /**
+   * Lists the contents of a stopped LogServer's data directory. Writes nothing, and fails if a process has it
+   * open.
+   */
   readInventory(dataDir: string): AsyncIterable<InventoryItem>;
   /** Like `readInventory`, but can also read entries. The directory is closed when the command ends. */
   openDataDir(dataDir: string): Promise<StoppedServer>;
@@ -173,7 +193,10 @@ export interface Endpoints {
   openLogServer(url: string): Promise<LogServer>;
   /** Opens a repository from its address, before a configuration exists. Never creates one. */
   openRepository(request: RepositoryConfig): Promise<Repository>;
-  /** Measures how far each configured service's clock is ahead of ours. Services that report no time are omitted. */
+  /**
+   * Measures how far each configured service's clock is ahead of ours. Services that report no time are
+   * omitted.
+   */
   clocks(config: Config): Promise<readonly ClockReading[]>;
   /** Sends an empty request to the URL, or posts a message to it. Throws if the request was not accepted. */
   ping(url: string, told?: { readonly message: object; readonly signal: AbortSignal }): Promise<void>;
@@ -199,8 +222,8 @@ export interface Servers {
   /** Runs a command of this program in another process, and discards its output. */
   runSelf(command: readonly string[], signal: AbortSignal): Promise<Exited>;
   /**
-   * Runs an operator's shell command, whose output goes to stderr. The variables of this program and of Restate's tools
-   * are replaced by `env`, so that the command does not address the live cluster by accident.
+   * Runs an operator's shell command, whose output goes to stderr. The variables of this program and of
+   * Restate's tools are replaced by `env`, so that the command does not address the live cluster by accident.
    */
   runShell(command: string, env: Readonly<Record<string, string>>): Promise<Exited>;
 }
@@ -226,7 +249,10 @@ export interface CommandSpec<A = never> {
   readonly args?: string;
   /** One line for lists of commands, in lower case and without a full stop. */
   readonly summary: string;
-  /** Full sentences that follow the summary in the command's own help. A test requires them unless the command is hidden. */
+  /**
+   * Full sentences that follow the summary in the command's own help. A test requires them unless the command
+   * is hidden.
+   */
   readonly description?: string;
   /** Complete command lines. The same test requires at least one. */
   readonly examples?: readonly string[];
@@ -253,8 +279,8 @@ export const PLAN_OPTIONS = [
 ] as const;
 
 /**
- * All commands. A command that lists or runs other commands receives this table, so that it does not have to import
- * them.
+ * All commands. A command that lists or runs other commands receives this table, so that it does not have to
+ * import them.
  */
 export interface CommandTable<A = never> {
   /** In the order of the manual. */
@@ -270,8 +296,8 @@ export interface CommandTable<A = never> {
 }
 
 /**
- * Stops waiting for `work` on an interrupt. Commands with `endsItself` use it for work that is safe to abandon, because
- * the next run resumes it.
+ * Stops waiting for `work` on an interrupt. Commands with `endsItself` use it for work that is safe to
+ * abandon, because the next run resumes it.
  */
 export async function orInterrupted<T>({ signal }: Pick<Cli, 'signal'>, work: Promise<T>): Promise<T> {
   let interrupt = () => {};
@@ -289,8 +315,8 @@ export async function orInterrupted<T>({ signal }: Pick<Cli, 'signal'>, work: Pr
 }
 
 /**
- * Asks for confirmation before a plan is applied. `--yes` skips the prompt, but never accepts a loss or an unproven
- * verdict. Those have their own flags and are part of the plan.
+ * Asks for confirmation before a plan is applied. `--yes` skips the prompt, but never accepts a loss or an
+ * unproven verdict. Those have their own flags and are part of the plan.
  */
 export async function confirmApply(
   app: Cli,

@@ -64,7 +64,9 @@ async function findFile(given: string | undefined, env: Environment, cwd: string
     if (await isThere(candidate)) return candidate;
   }
   throw new DrError('E_CONFIG', {
-    message: `No configuration was found: neither ${candidates.join(' nor ')} exists. Nothing was read or changed.`,
+    message:
+      `No configuration was found: neither ${candidates.join(' nor ')} exists. ` +
+      'Nothing was read or changed.',
     hint: 'Pass `--config FILE`, or create a configuration with `vlog-dr init`.',
     context: { candidates },
   });
@@ -96,8 +98,8 @@ function createContext(file: string, env: Environment, cwd: string): Context {
 }
 
 /**
- * Resolves a path, and expands a leading `~` and environment variables in braces. Earlier releases took both literally,
- * so a path that exists under its literal name is still used as it is.
+ * Resolves a path, and expands a leading `~` and environment variables in braces. Earlier releases took both
+ * literally, so a path that exists under its literal name is still used as it is.
  */
 function resolvePath(base: string, path: string, env: Environment): string {
   const literal = resolve(base, path);
@@ -113,7 +115,10 @@ function resolvePath(base: string, path: string, env: Environment): string {
   return resolve(base, expanded);
 }
 
-/** A container may run as a user that has no passwd entry. The home directory is then `/`, as in container engines. */
+/**
+ * A container may run as a user that has no passwd entry. The home directory is then `/`, as in container
+ * engines.
+ */
 function findHome(env: Environment): string {
   if (env.HOME) return env.HOME;
   try {

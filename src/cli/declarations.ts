@@ -9,7 +9,9 @@ export type Declaring<Name extends string> = {
   [Path in CommandPath]: Name extends OptionName<Path> ? Path : never;
 }[CommandPath];
 
-/** The options without a value. If `Path` is a union, each of these types has only the options common to all. */
+/**
+ * The options without a value. If `Path` is a union, each of these types has only the options common to all.
+ */
 export type FlagName<Path extends CommandPath> = string & keyof ByKind<'flag'>[Path];
 /** The options that have one value. */
 export type ValueName<Path extends CommandPath> = string & keyof ByKind<'value'>[Path];
@@ -39,7 +41,10 @@ type KindOf<Spec> = Spec extends
     ? 'value'
     : 'flag';
 
-/** The name under which commander stores an option: `planOut` for `--plan-out <FILE>`, `backup` for `--no-backup`. */
+/**
+ * The name under which commander stores an option: `planOut` for `--plan-out <FILE>`, `backup` for
+ * `--no-backup`.
+ */
 type NameOf<Flags extends string> = Flags extends `${infer Flag} ${string}`
   ? NameOf<Flag>
   : Flags extends `--no-${infer Name}`

@@ -14,8 +14,8 @@ interface Scale {
 }
 
 /**
- * The options of one command line. Only the options that the command `Path` declares can be read, and a wrong value is
- * a usage error that names its flag. Code that several commands share names all of them in `Path`.
+ * The options of one command line. Only the options that the command `Path` declares can be read, and a wrong
+ * value is a usage error that names its flag. Code that several commands share names all of them in `Path`.
  */
 export class Options<out Path extends CommandPath = CommandPath> {
   readonly #values: Readonly<Record<string, unknown>>;
@@ -29,7 +29,10 @@ export class Options<out Path extends CommandPath = CommandPath> {
     return new Options({ ...this.#values, ...values });
   }
 
-  /** For a command that runs the code of another one. The options that only the other command declares are absent. */
+  /**
+   * For a command that runs the code of another one. The options that only the other command declares are
+   * absent.
+   */
   forCommand<Other extends CommandPath>(_path: Other): Options<Other> {
     return new Options(this.#values);
   }
@@ -84,7 +87,9 @@ export class Options<out Path extends CommandPath = CommandPath> {
     });
   }
 
-  /** `90s`, `15 min`, `1.5h` or `1w`, in milliseconds. By default it needs a unit, and is at least a second. */
+  /**
+   * `90s`, `15 min`, `1.5h` or `1w`, in milliseconds. By default it needs a unit, and is at least a second.
+   */
   duration(name: ValueName<Path>, { bare, least = SECOND_MS }: Scale = {}): number | undefined {
     const minimum = least > 1 ? `, of at least ${least / SECOND_MS}s` : '';
     return this.parsed(name, `a time like 90s, 15m, 1.5h or 7d${minimum}`, (text) =>
@@ -130,7 +135,8 @@ function atLeast(least: number, value: number | undefined): number | undefined {
 export function parseLogId(name: string): LogId {
   if (/^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name)) return logId(name);
   throw usageError(
-    `A log name may contain only letters, digits, dots, dashes and underscores, so ${JSON.stringify(name)} is not valid.`,
+    'A log name may contain only letters, digits, dots, dashes and underscores, ' +
+      `so ${JSON.stringify(name)} is not valid.`,
   );
 }
 

@@ -163,7 +163,8 @@ function usageFrom(error: CommanderError, complaint: string): DrError {
     .map((line) => line.replace(/^error: /, '').trim())
     .filter((line) => line !== '')
     .join(' ');
-  // For a group without a verb, commander prints the group's help as an error. That help is the most useful message.
+  // For a group without a verb, commander prints the group's help as an error. That help is the most useful
+  // message.
   if (error.code === 'commander.help') return new DrError('E_USAGE', { message: complaint.trimEnd() });
   return usageError((message || error.message).replace(/[.]?$/, '.'));
 }

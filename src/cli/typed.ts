@@ -49,8 +49,8 @@ export function typedIn(argv: readonly string[]): Typed {
 }
 
 /**
- * Returns the typed command line with more arguments. Returns `undefined` in a playbook step, because the playbook says
- * what comes next.
+ * Returns the typed command line with more arguments. Returns `undefined` in a playbook step, because the
+ * playbook says what comes next.
  */
 export function sameCommand(typed: Typed | undefined, ...args: readonly string[]): NextCommand | undefined {
   return typed && new NextCommand(typed.command.verb, [...typed.command.args, ...args]);
@@ -66,7 +66,10 @@ export function replaceValue(typed: Typed, flag: string, value: string): Typed {
 
 type Context = Omit<Typed, 'command'>;
 
-/** The commands that do not address a configured cluster, and those that read playbooks. A word names a whole group. */
+/**
+ * The commands that do not address a configured cluster, and those that read playbooks. A word names a whole
+ * group.
+ */
 const OF_NO_CLUSTER = ['serve', 'init', 'schema', 'completion', 'drill list', 'drill run'];
 const TAKES_PLAYBOOKS = ['guide', 'playbook list', 'playbook show', 'playbook run', 'playbook resume'];
 
@@ -80,13 +83,17 @@ function listMissingFlags(words: readonly string[], { cluster, playbooks, sandbo
 }
 
 /**
- * The markup of a command inside a message: backticks, or a `$` prompt on a line of its own. Messages are plain
- * strings because saved plans, journals and users' playbooks hold them in that form, and a plan that is applied
- * with another `--config` must print commands for that one. The sentence around a command is never parsed.
+ * The markup of a command inside a message: backticks, or a `$` prompt on a line of its own. Messages are
+ * plain strings because saved plans, journals and users' playbooks hold them in that form, and a plan that is
+ * applied with another `--config` must print commands for that one. The sentence around a command is never
+ * parsed.
  */
 const MARKED_COMMAND = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
 
-/** Adds the flags of this command line to each command in the text, so that the command can be pasted unchanged. */
+/**
+ * Adds the flags of this command line to each command in the text, so that the command can be pasted
+ * unchanged.
+ */
 export function pasteable(text: string, context: Context): string {
   if (context.cluster.length + context.playbooks.length === 0) return text;
   return text.replace(MARKED_COMMAND, (command) =>
@@ -97,7 +104,8 @@ export function pasteable(text: string, context: Context): string {
 type Voices = Pick<Cli, 'out' | 'reporter' | 'prompter'>;
 
 /**
- * Wraps the output, the reporter and the prompter, so that results, notes and questions all pass through `pasteable`.
+ * Wraps the output, the reporter and the prompter, so that results, notes and questions all pass through
+ * `pasteable`.
  */
 export function sayingPasteable({ out, reporter, prompter }: Voices, typed: Typed): Voices {
   const format = (text: string) => pasteable(text, typed);

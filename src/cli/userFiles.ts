@@ -22,7 +22,10 @@ export async function readGiven(file: string): Promise<string> {
   throw wrongPath(file, `${file} is larger than ${Math.round(constants.MAX_STRING_LENGTH / 2 ** 20)} MiB.`);
 }
 
-/** Returns `undefined` if the file has more bytes than the limit. A pipe or a device is read only up to the limit. */
+/**
+ * Returns `undefined` if the file has more bytes than the limit. A pipe or a device is read only up to the
+ * limit.
+ */
 export async function readAtMost(file: string, limit: number): Promise<string | undefined> {
   if ((await stat(file)).size > limit) return undefined;
   const chunks: Buffer[] = [];
@@ -36,7 +39,8 @@ export async function readAtMost(file: string, limit: number): Promise<string | 
 }
 
 /**
- * Returns the path itself if it is a file, or the files in it if it is a directory. Skips hidden and temporary files.
+ * Returns the path itself if it is a file, or the files in it if it is a directory. Skips hidden and
+ * temporary files.
  */
 export async function filesAt(path: string): Promise<string[]> {
   return await orUsageError(path, async () => {

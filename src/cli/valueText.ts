@@ -1,7 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import type { Output } from './app.ts';
 
-/** Formats an application's data. Its users control that data, so it must not act on a terminal or a spreadsheet. */
+/**
+ * Formats an application's data. Its users control that data, so it must not act on a terminal or a
+ * spreadsheet.
+ */
 
 /** Control characters, line separators, and the marks that change the direction of text. */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
@@ -30,7 +33,10 @@ function toFullText(value: Uint8Array | undefined): string {
 const VALUE_WIDTH = 48;
 const CONTEXT = 16;
 
-/** Formats values that are shown side by side. Long ones are cut around the first character at which they differ. */
+/**
+ * Formats values that are shown side by side. Long ones are cut around the first character at which they
+ * differ.
+ */
 export function formatValues(
   values: readonly (Uint8Array | undefined)[],
   { isVerbose }: Pick<Output, 'isVerbose'>,
@@ -65,8 +71,8 @@ export function formatLongTable(
 const FORMULA = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/;
 
 /**
- * Formats one line of CSV (RFC 4180). Text is always quoted, so NULL, which is an empty field, differs from an empty
- * string. Text that would be evaluated as a formula gets a leading apostrophe.
+ * Formats one line of CSV (RFC 4180). Text is always quoted, so NULL, which is an empty field, differs from
+ * an empty string. Text that would be evaluated as a formula gets a leading apostrophe.
  */
 export function formatCsvLine(cells: readonly (string | number | bigint | boolean | null)[]): string {
   const fields = cells.map((cell) => {

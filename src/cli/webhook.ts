@@ -21,8 +21,8 @@ const MOST_WAITING = 100;
 const LAST_CHANCE_MS = 5_000;
 
 /**
- * Implements `--webhook-file`. Returns a function that queues an alarm without blocking. Alarms are sent in order, in
- * the background. An alarm that cannot be delivered causes a warning, and stops nothing.
+ * Implements `--webhook-file`. Returns a function that queues an alarm without blocking. Alarms are sent in
+ * order, in the background. An alarm that cannot be delivered causes a warning, and stops nothing.
  */
 export async function openWebhook(
   app: Cli & Files & Clusters & Endpoints,
@@ -50,7 +50,8 @@ export async function openWebhook(
     const post = () => app.ping(url, { message: body, signal: late.signal });
     await retry(hurried, RETRYING, post, () => !ended.signal.aborted).catch((error: unknown) =>
       warn(
-        `The webhook did not accept the ${event === 'alarm' ? 'alarm' : 'end of'} ${code}: ${messageOf(error)}`,
+        `The webhook did not accept the ${event === 'alarm' ? 'alarm' : 'end of'} ${code}: ` +
+          `${messageOf(error)}`,
       ),
     );
   };

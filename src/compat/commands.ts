@@ -5,8 +5,8 @@ import { OFFER_LOST } from '../guide/earlierPlaybooks.ts';
 import type { App } from '../verbs/app.ts';
 
 /**
- * The commands and flags of earlier releases. They are hidden from the help, and each prints one line about its replacement.
- * Like the main table, this file loads a command's code only when that command runs.
+ * The commands and flags of earlier releases. They are hidden from the help, and each prints one line about
+ * its replacement. Like the main table, this file loads a command's code only when that command runs.
  */
 
 interface Extension<Path extends CommandPath> {

@@ -2,7 +2,10 @@ import type { LogPlan, RebuildPlan } from '../verbs/rebuild-metastore/native/sch
 import type { AnyPlan } from '../verbs/savedPlans.ts';
 import { withDocuments } from './wrapper.ts';
 
-/** Fields that the `--json` plans of dda11f9d had. They are only printed: saved plans and their digests do not have them. */
+/**
+ * Fields that the `--json` plans of dda11f9d had. They are only printed: saved plans and their digests do not
+ * have them.
+ */
 export const withPlanFields = withDocuments(addPlanFields);
 
 function addPlanFields(plan: AnyPlan): object {

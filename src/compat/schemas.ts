@@ -10,7 +10,10 @@ import { registersBackupSchema } from '../engines/restate/backup/registerSets.ts
 import { drillResultSchema } from '../lab/drill/result.ts';
 import { backupsListResultSchema } from '../verbs/backups/results.ts';
 
-/** Describes what the wrappers in this folder add to `--json`, so that `vlog-dr schema` still matches the output. */
+/**
+ * Describes what the wrappers in this folder add to `--json`, so that `vlog-dr schema` still matches the
+ * output.
+ */
 
 type Schemas = Readonly<Record<string, z.ZodType>>;
 
@@ -117,7 +120,9 @@ const FIELDS: Readonly<Record<string, Readonly<Record<string, Schemas>>>> = {
   },
 };
 
-/** `registersResult` is the result of a Restate rebuild, which `seal --lost` and `reconfigure --lost` print. */
+/**
+ * `registersResult` is the result of a Restate rebuild, which `seal --lost` and `reconfigure --lost` print.
+ */
 export function withEarlierSchemas(current: Schemas, registersResult: z.ZodObject): Schemas {
   const schemas: Record<string, z.ZodType> = { ...current, ...HIDDEN_COMMANDS };
   const change = (name: string, make: (schema: z.ZodType) => z.ZodType) => {
@@ -139,7 +144,10 @@ export function withEarlierSchemas(current: Schemas, registersResult: z.ZodObjec
   return schemas;
 }
 
-/** Adds optional fields to the objects at a path. It looks through arrays and unions, and never replaces a current field. */
+/**
+ * Adds optional fields to the objects at a path. It looks through arrays and unions, and never replaces a
+ * current field.
+ */
 function addFields(schema: z.core.$ZodType, path: readonly string[], fields: Schemas): z.ZodType {
   const within = (inner: z.core.$ZodType) => addFields(inner, path, fields);
   if (schema instanceof z.ZodUnion) return z.union(schema.options.map(within));

@@ -14,7 +14,10 @@ export const withTwoPersonNotice: Wrapper<'guide' | 'playbook run'> = (current) 
   return current(app, args, options);
 };
 
-/** `playbook approve FILE` shows a plan to a second person and prints the code that approves it. It changes nothing. */
+/**
+ * `playbook approve FILE` shows a plan to a second person and prints the code that approves it. It changes
+ * nothing.
+ */
 export const approveCommand: Command<App> = async (app, [file = '']) => {
   app.reporter.warn(`\`playbook approve\` is deprecated: ${REPLACEMENT}.`);
   const saved = decodePlanFile(file, await app.readText(file));

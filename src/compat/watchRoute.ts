@@ -16,7 +16,9 @@ interface Deps {
   readonly clock: Clock;
 }
 
-/** `GET /v1/logs/:logId/watch` streams every new value of a register. The follower of dda11f9d depends on it. */
+/**
+ * `GET /v1/logs/:logId/watch` streams every new value of a register. The follower of dda11f9d depends on it.
+ */
 export function addWatchRoute({ routes }: HttpServer, deps: Deps): void {
   const stopping = new AbortController();
   routes.addHook('preClose', async () => stopping.abort());

@@ -16,8 +16,8 @@ interface CommonConfig {
 }
 
 /**
- * A cluster's configuration as the rest of the program sees it: complete, validated, and with absolute paths. It holds
- * no secrets.
+ * A cluster's configuration as the rest of the program sees it: complete, validated, and with absolute paths.
+ * It holds no secrets.
  */
 export interface Config extends CommonConfig {
   readonly driver: 'native';
@@ -34,7 +34,10 @@ export interface Config extends CommonConfig {
   /** The smallest nodeset, and the fewest zones, that a successor may have. */
   readonly minNodesetSize: number;
   readonly minZones: number;
-  /** The failures that every durability policy of this cluster must survive without losing acknowledged entries. */
+  /**
+   * The failures that every durability policy of this cluster must survive without losing acknowledged
+   * entries.
+   */
   readonly tolerate?: Tolerance;
   readonly timeouts: { readonly requestMs: number; readonly appendMs: number; readonly suspectMs: number };
   /** Where this client caches the chains that it last read. The default is in the state directory. */
@@ -42,7 +45,9 @@ export interface Config extends CommonConfig {
   readonly credentials: CredentialFiles;
 }
 
-/** The files with which this client authenticates to LogServers and the MetaStore server, and verifies them. */
+/**
+ * The files with which this client authenticates to LogServers and the MetaStore server, and verifies them.
+ */
 export interface CredentialFiles {
   readonly tokenFile?: string;
   readonly caFile?: string;
@@ -90,7 +95,10 @@ export interface RestateConfig extends CommonConfig {
   readonly addresses: readonly string[];
   /** The address to dial for each advertised address that this machine cannot reach directly. */
   readonly dial?: Readonly<Record<string, string>>;
-  /** `builtin` is Restate's own store, inside its nodes. An object store is also read and written through the nodes. */
+  /**
+   * `builtin` is Restate's own store, inside its nodes. An object store is also read and written through the
+   * nodes.
+   */
   readonly metaStore: { readonly kind: 'builtin' | 'object-store' } | Omit<EtcdConfig, 'prefix'>;
   /** The nodes' processes, for procedures that stop them or read their data directories. */
   readonly nodes: NonNullable<RestateConfigInput['nodes']>;
@@ -121,7 +129,8 @@ export type KubernetesTarget = Pick<KubernetesControl, 'namespace' | 'context' |
 export type AnyConfig = Config | RestateConfig;
 
 /**
- * The id by which the engine knows the cluster, or `undefined` for a Restate cluster without a configured fingerprint.
+ * The id by which the engine knows the cluster, or `undefined` for a Restate cluster without a configured
+ * fingerprint.
  */
 export function clusterIdIn(config: AnyConfig): string | undefined {
   return config.driver === 'native' ? config.cluster.id : config.cluster.fingerprint?.toString();
@@ -144,8 +153,8 @@ export interface ConfigProblem {
 }
 
 /**
- * Environment variables that can replace a flag or a setting. A flag overrides the variable, and the variable overrides
- * the file.
+ * Environment variables that can replace a flag or a setting. A flag overrides the variable, and the variable
+ * overrides the file.
  */
 export const ENVIRONMENT = {
   config: ['VLOG_DR_CONFIG', 'the configuration file, as `--config`'],

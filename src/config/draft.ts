@@ -21,7 +21,10 @@ function draftRepository(url: string | undefined): string {
   return url === undefined ? '' : stringify({ repository: { url } });
 }
 
-/** Lines for the `repository:` section. With `isNew`, they include the `keys:` line; otherwise they continue that section. */
+/**
+ * Lines for the `repository:` section. With `isNew`, they include the `keys:` line; otherwise they continue
+ * that section.
+ */
 export function draftKeys(
   keys: Partial<NonNullable<RepositoryConfigInput['keys']>>,
   { isNew }: { readonly isNew: boolean },
@@ -87,7 +90,8 @@ export function draftRestateConfig(draft: {
       : '';
   const places = nodes.every(({ dataDir }) => dataDir !== undefined)
     ? ''
-    : '# nodes: [{name: n1, address: http://host:5122, dataDir: /var/lib/restate/n1}]   # dataDir: lets plans print the commands for each host\n';
+    : '# nodes: [{name: n1, address: http://host:5122, dataDir: /var/lib/restate/n1}]   # dataDir: ' +
+      'lets plans print the commands for each host\n';
   return `${stringify(body)}${hint}${places}# timeouts: {requestMs: 5000}
 # caFile: ca.pem            # with https addresses; certFile and keyFile where nodes want to see one
 `;

@@ -4,7 +4,10 @@ import { isMap, isNode, isScalar, parseDocument, stringify } from 'yaml';
 /** Sets the key at `path` of a configuration. The value `undefined` removes the key. */
 export type ConfigEdit = readonly [path: readonly (string | number)[], value: unknown];
 
-/** Applies edits to a configuration file and keeps its comments. If no value changes, the text is returned as it is. */
+/**
+ * Applies edits to a configuration file and keeps its comments. If no value changes, the text is returned as
+ * it is.
+ */
 export function editConfig(text: string, edits: readonly ConfigEdit[]): string {
   const document = parseDocument(text);
   let isChanged = false;
@@ -28,8 +31,8 @@ interface Entry {
 }
 
 /**
- * Reduces a file that describes several clusters to the one with this id or fingerprint, or else this name. Any other
- * text is returned as it is.
+ * Reduces a file that describes several clusters to the one with this id or fingerprint, or else this name.
+ * Any other text is returned as it is.
  */
 export function extractCluster(
   text: string,

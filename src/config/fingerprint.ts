@@ -3,8 +3,8 @@ import { replaceFile } from '../system/durableFile.ts';
 import { errorCode } from '../system/files.ts';
 
 /**
- * Replaces a cluster's fingerprint in a configuration file, and keeps everything else as it is. Returns false if the
- * file is read-only, or does not contain the fingerprint exactly once.
+ * Replaces a cluster's fingerprint in a configuration file, and keeps everything else as it is. Returns false
+ * if the file is read-only, or does not contain the fingerprint exactly once.
  */
 export async function replaceFingerprint(file: string, before: bigint, after: bigint): Promise<boolean> {
   try {

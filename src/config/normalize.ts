@@ -32,8 +32,8 @@ export interface ConfigOverrides extends CredentialFiles {
 }
 
 /**
- * Information from outside the file. Paths in the file are relative to the file's directory, and paths in flags to the
- * working directory.
+ * Information from outside the file. Paths in the file are relative to the file's directory, and paths in
+ * flags to the working directory.
  */
 export interface Context {
   readonly file: string;
@@ -45,8 +45,8 @@ export interface Context {
 const DEFAULTS = { requestMs: 5_000, appendMs: 15_000, suspectMs: 3_000, nodesetSize: 5 } as const;
 
 /**
- * The second stage of parsing: applies defaults and overrides, and makes paths absolute. It reports invalid values in
- * `problems`.
+ * The second stage of parsing: applies defaults and overrides, and makes paths absolute. It reports invalid
+ * values in `problems`.
  */
 export function normalize(
   input: ClusterConfigInput,
@@ -66,7 +66,8 @@ export function normalize(
     ...resolveRepository(input.repository, overrides.repository, context),
     durability: resolveDurability(overrides.durability ?? input.durability ?? 'all', problems),
     nodesetSize,
-    // The default is a majority of all servers, so that an unreachable minority cannot host an unseen successor.
+    // The default is a majority of all servers, so that an unreachable minority cannot host an unseen
+    // successor.
     minNodesetSize: input.minNodesetSize ?? Math.min(nodesetSize, Math.floor(logServers.length / 2) + 1),
     minZones,
     ...(tolerate && { tolerate: { region: 0, zone: 0, server: 0, ...tolerate } }),
@@ -167,8 +168,8 @@ export const METASTORE_FORMS =
   'http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, zk://HOST:PORT,HOST:PORT/PATH, or a directory';
 
 /**
- * Parses a MetaStore address: a URL, a directory, a ZooKeeper ensemble, or etcd endpoints with an optional prefix.
- * Returns `undefined` if the text is none of these.
+ * Parses a MetaStore address: a URL, a directory, a ZooKeeper ensemble, or etcd endpoints with an optional
+ * prefix. Returns `undefined` if the text is none of these.
  */
 export function parseMetaStore(
   text: string,
@@ -183,15 +184,15 @@ export function parseMetaStore(
   if (/^(https?|unix):/.test(text)) return { url: text };
   if (/^https?:\/\//i.test(text)) return { url: bare(text) };
   if (text.startsWith('etcd+')) return parseEtcdAddress(text);
-  // Reject a bare HOST:PORT. Read as a directory, it would be an empty MetaStore, and a healthy cluster would seem to
-  // have lost its own.
+  // Reject a bare HOST:PORT. Read as a directory, it would be an empty MetaStore, and a healthy cluster would
+  // seem to have lost its own.
   if (/^[^/\\]+:\d+\/?$/.test(text)) return undefined;
   return { dir: text.replace(/^file:\/\//, '') };
 }
 
 /**
- * Returns `undefined` if the address is invalid. An etcd address inherits the certificates and the user of the
- * configured etcd.
+ * Returns `undefined` if the address is invalid. An etcd address inherits the certificates and the user of
+ * the configured etcd.
  */
 export function metaStoreAt(
   address: string,
@@ -374,7 +375,8 @@ function withoutPrefix({ prefix: _, ...etcd }: EtcdConfig): Omit<EtcdConfig, 'pr
 }
 
 function addressProblems({ addresses, dial = {} }: RestateConfigInput): ConfigProblem[] {
-  // A problem's `path` identifies the address by its index, because the address itself could contain a password.
+  // A problem's `path` identifies the address by its index, because the address itself could contain a
+  // password.
   const all = [
     ...addresses.map((address, index) => ({ path: `addresses[${index}]`, address })),
     ...Object.entries(dial).flatMap((pair, index) =>

@@ -16,7 +16,10 @@ interface ParseRequest {
   readonly cluster?: string;
 }
 
-/** Parses a configuration file and returns the requested cluster. Throws `E_CONFIG` with a list of all problems. */
+/**
+ * Parses a configuration file and returns the requested cluster. Throws `E_CONFIG` with a list of all
+ * problems.
+ */
 export function parseConfig({ text, context, overrides, cluster }: ParseRequest): AnyConfig {
   const { file } = context;
   const chosen = chooseCluster(readYaml(text, file), cluster, file);
@@ -35,8 +38,8 @@ export function parseConfig({ text, context, overrides, cluster }: ParseRequest)
 }
 
 /**
- * The flags and variables that override a setting. If an override is invalid, the error names it instead of the
- * setting.
+ * The flags and variables that override a setting. If an override is invalid, the error names it instead of
+ * the setting.
  */
 const INSTEAD: Readonly<Record<string, readonly [keyof ConfigOverrides, name: string]>> = {
   durability: ['durability', ENVIRONMENT.durability[0]],
@@ -66,7 +69,9 @@ function readYaml(text: string, file: string): unknown {
     return parseYaml(text);
   } catch (cause) {
     throw new DrError('E_CONFIG', {
-      message: `${file} is not valid YAML. Nothing was read or changed.\n  ${cause instanceof Error ? cause.message.split('\n')[0] : cause}`,
+      message:
+        `${file} is not valid YAML. ` +
+        `Nothing was read or changed.\n  ${cause instanceof Error ? cause.message.split('\n')[0] : cause}`,
       hint: `Correct ${file}.`,
       context: { file },
       cause,
@@ -93,14 +98,18 @@ function theOnlyCluster(document: object, wanted: string | undefined, file: stri
   const schema = detectDriver(document) === 'native' ? clusterConfigSchema : restateConfigSchema;
   const shaped = schema.safeParse(document);
   const name = shaped.success ? shaped.data.cluster.name : undefined;
-  // A wrong `--cluster` must not be ignored, or the command would run against a cluster that the user did not intend.
+  // A wrong `--cluster` must not be ignored, or the command would run against a cluster that the user did not
+  // intend.
   if (wanted === undefined || name === undefined || name === wanted) return document;
   throw configError(file, [
     { path: '--cluster', expected: `"${name}", the only one in ${file}`, received: JSON.stringify(wanted) },
   ]);
 }
 
-/** Parses a configuration without overrides or path resolution, in order to validate it. Throws like `parseConfig`. */
+/**
+ * Parses a configuration without overrides or path resolution, in order to validate it. Throws like
+ * `parseConfig`.
+ */
 export function parseConfigText(text: string, file: string): AnyConfig {
   const asIs = (path: string) => path;
   const context = { file, resolveFromFile: asIs, resolveFromHere: asIs, defaultStateDir: asIs };
@@ -111,7 +120,9 @@ export function parseConfigText(text: string, file: string): AnyConfig {
 export function nativeOnly(config: AnyConfig): Config {
   if (config.driver === 'native') return config;
   throw new DrError('E_USAGE', {
-    message: `${config.file} describes a Restate cluster, but this command supports only native clusters. Nothing was done.`,
+    message:
+      `${config.file} describes a Restate cluster, but this command supports only native clusters. ` +
+      'Nothing was done.',
     hint: 'See docs/operations/restate.md for the commands that support Restate.',
   });
 }

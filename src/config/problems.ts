@@ -4,8 +4,8 @@ import { DrError } from '../core/errors.ts';
 import type { ConfigProblem } from './config.ts';
 
 /**
- * Reports all problems at once, so that the user can fix them in one pass. If they all come from flags or variables,
- * the error does not blame the file.
+ * Reports all problems at once, so that the user can fix them in one pass. If they all come from flags or
+ * variables, the error does not blame the file.
  */
 export function configError(file: string, problems: readonly ConfigProblem[]): DrError {
   const lines = problems.map(
@@ -14,7 +14,9 @@ export function configError(file: string, problems: readonly ConfigProblem[]): D
   const isTyped = problems.every(({ path }) => TYPED.test(path));
   const what = isTyped ? 'The command line or the environment' : file;
   return new DrError('E_CONFIG', {
-    message: `${what} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. Nothing was read or changed.\n${lines.join('\n')}`,
+    message:
+      `${what} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. ` +
+      `Nothing was read or changed.\n${lines.join('\n')}`,
     hint: isTyped
       ? 'Correct the flags or variables listed above. The problem is not in the configuration file.'
       : `Correct ${file}.`,
@@ -88,15 +90,18 @@ export function describeValue(value: unknown): string {
 
 /** The size limit for YAML documents. Hand-written ones are shorter. */
 const LONGEST = 256 * 1024;
-/** The limit for reading a YAML file. A character takes up to three bytes, so a larger file is certainly too long. */
+/**
+ * The limit for reading a YAML file. A character takes up to three bytes, so a larger file is certainly too
+ * long.
+ */
 export const YAML_LIMIT = { bytes: 3 * LONGEST, text: `${LONGEST / 1024} KB` } as const;
 /** The schemas and the code that walks a document are recursive. */
 const DEEPEST = 100;
 const TOO_DEEP = `It is nested more than ${DEEPEST} levels deep.`;
 
 /**
- * Parses a hand-written document: a configuration, a playbook or an answers file. Throws an error that describes the
- * problem in a sentence.
+ * Parses a hand-written document: a configuration, a playbook or an answers file. Throws an error that
+ * describes the problem in a sentence.
  */
 export function parseYaml(text: string): unknown {
   if (text.length > LONGEST) throw new Error(`It is longer than ${YAML_LIMIT.text}.`);

@@ -3,7 +3,10 @@ import { isLoopback } from '../system/network.ts';
 /** The forms of address that Restate advertises, and that this tool can dial. */
 export const ADDRESS_FORMS = 'http://host:port, https://host:port or unix:/path';
 
-/** Strips the trailing slash, which Restate writes and people usually do not, so that each address has one spelling. */
+/**
+ * Strips the trailing slash, which Restate writes and people usually do not, so that each address has one
+ * spelling.
+ */
 export function normalAddress(address: string): string {
   return address.replace(/\/+$/, '');
 }

@@ -84,7 +84,9 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
       {
         path: 'durability',
         expected: 'a policy that keeps every acknowledged entry through the failures listed in `tolerate`',
-        received: `${describeDurability(durability)}: a loglet on ${nodeset} would not survive the loss of ${lost} (raise minZones or minNodesetSize, or spread copies over zones)`,
+        received:
+          `${describeDurability(durability)}: a loglet on ${nodeset} would not survive the loss of ` +
+          `${lost} (raise minZones or minNodesetSize, or spread copies over zones)`,
       },
     ];
   },
@@ -121,7 +123,10 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
         ),
 };
 
-/** The third stage of parsing: checks that need the whole configuration. Every rule runs, even if another one fails. */
+/**
+ * The third stage of parsing: checks that need the whole configuration. Every rule runs, even if another one
+ * fails.
+ */
 export function ruleProblems(config: AnyConfig): ConfigProblem[] {
   const own = config.driver === 'native' ? Object.values(RULES).flatMap((rule) => rule(config)) : [];
   return [...own, ...Object.values(COMMON_RULES).flatMap((rule) => rule(config))];
@@ -135,7 +140,8 @@ function addressProblems(path: string, url: string | undefined): ConfigProblem[]
   if (url !== undefined && /\$\{|^file:\/+~(\/|$)/i.test(url))
     return problem(
       path,
-      'an address without ~ or variables, which are not expanded here (write a literal $ as %24, and ~ as %7E)',
+      'an address without ~ or variables, ' +
+        'which are not expanded here (write a literal $ as %24, and ~ as %7E)',
       url,
     );
   return url === undefined || repositoryScheme(url) !== undefined ? [] : problem(path, REPOSITORY_FORMS, url);
@@ -236,7 +242,10 @@ function listUrls(config: Config): [path: string, url: string][] {
   return urls.filter(([, url]) => URL.canParse(url));
 }
 
-/** The best case for a durability policy: a nodeset of the configured size, spread over as many zones as possible. */
+/**
+ * The best case for a durability policy: a nodeset of the configured size, spread over as many zones as
+ * possible.
+ */
 function widestNodeset(config: Config): NodesetMember[] {
   const turns = new Map<string, number>();
   return config.logServers

@@ -30,7 +30,10 @@ export function resolveZooKeeper(
   };
 }
 
-/** The MetaStore at a URL from the command line. It inherits the credentials and members of a configured ensemble. */
+/**
+ * The MetaStore at a URL from the command line. It inherits the credentials and members of a configured
+ * ensemble.
+ */
 export function zooKeeperAt(
   url: string,
   configured: MetaStoreConfig,
@@ -50,7 +53,10 @@ function withDefaultPath(url: string, clusterId: string): string {
   return formatZooKeeperUrl({ ...address, root: address.root || `/vlog-dr/${clusterId}` });
 }
 
-/** Returns one member for each server in the URL. A server without an entry in `members` is named by its address. */
+/**
+ * Returns one member for each server in the URL. A server without an entry in `members` is named by its
+ * address.
+ */
 export function listZooKeeperMembers({
   url,
   members = [],

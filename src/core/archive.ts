@@ -20,7 +20,8 @@ export interface DataObject extends Span {
 }
 
 /**
- * An object ends after the entry that reaches this size, so two writers of the same entries produce identical bytes.
+ * An object ends after the entry that reaches this size, so two writers of the same entries produce identical
+ * bytes.
  */
 export const OBJECT_BYTES = 8 * 1024 * 1024;
 
@@ -31,7 +32,8 @@ export interface Coverage {
 }
 
 /**
- * Computes which parts of a span the objects cover. Objects may overlap, because all copies of an entry are identical.
+ * Computes which parts of a span the objects cover. Objects may overlap, because all copies of an entry are
+ * identical.
  */
 export function coverageOf(objects: readonly DataObject[], { from, to }: Span): Coverage {
   const sorted = [...objects].sort(byPlace);
@@ -58,7 +60,8 @@ export function coverageOf(objects: readonly DataObject[], { from, to }: Span): 
 }
 
 /**
- * Like `coverageOf`, for several ascending spans. One object may hold the end of one span and the start of the next.
+ * Like `coverageOf`, for several ascending spans. One object may hold the end of one span and the start of
+ * the next.
  */
 export function coverageOfAll(objects: readonly DataObject[], spans: readonly Span[]): Coverage {
   const each = spans.map((span) => coverageOf(objects, span));
@@ -68,7 +71,9 @@ export function coverageOfAll(objects: readonly DataObject[], spans: readonly Sp
   };
 }
 
-/** Orders by start, then longest first. The digest breaks ties, so that every reader chooses the same object. */
+/**
+ * Orders by start, then longest first. The digest breaks ties, so that every reader chooses the same object.
+ */
 function byPlace(a: DataObject, b: DataObject): number {
   return ascending(a.from, b.from) || ascending(b.to, a.to) || ascending(a.sha256, b.sha256);
 }

@@ -2,8 +2,9 @@ import { createHash, hash } from 'node:crypto';
 import { type JsonStyle, jsonPieces, quoted } from './jsonPieces.ts';
 
 /**
- * Canonical JSON: keys sorted by code unit, no white space, positions (bigint) as decimal strings, `undefined`
- * members left out. Two values have the same bytes iff they are the same value, so digests can be compared.
+ * Canonical JSON: keys sorted by code unit, no white space, positions (bigint) as decimal strings,
+ * `undefined` members left out. Two values have the same bytes iff they are the same value, so digests can be
+ * compared.
  */
 export function canonicalJson(value: unknown): string {
   if (typeof value === 'string') return quoted(value);
@@ -14,7 +15,8 @@ export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
   const before = textsOfParts.get(value);
   if (before !== undefined) return before;
-  // Use `join` rather than concatenation: a cached string built by concatenation would retain all of its pieces.
+  // Use `join` rather than concatenation: a cached string built by concatenation would retain all of its
+  // pieces.
   const members: string[] = [];
   for (const key of Object.keys(value).sort()) {
     const member = (value as Record<string, unknown>)[key];
@@ -25,7 +27,9 @@ export function canonicalJson(value: unknown): string {
 
 const textsOfParts = new WeakMap<object, string>();
 
-/** Returns the canonical JSON of an immutable object that many values share, and caches it for all of them. */
+/**
+ * Returns the canonical JSON of an immutable object that many values share, and caches it for all of them.
+ */
 export function cachedJson(part: object): string {
   const text = canonicalJson(part);
   textsOfParts.set(part, text);
@@ -47,9 +51,10 @@ export function digestOf(value: unknown): string {
 }
 
 /**
- * Memoizes the digests of immutable objects, because chains are compared at every step. `parts` returns the objects
- * that values share, such as the segments of successive chain versions, and their canonical JSON is cached. `know`
- * records a digest that was already verified against the canonical bytes from which the value was decoded.
+ * Memoizes the digests of immutable objects, because chains are compared at every step. `parts` returns the
+ * objects that values share, such as the segments of successive chain versions, and their canonical JSON is
+ * cached. `know` records a digest that was already verified against the canonical bytes from which the value
+ * was decoded.
  */
 export function digestsOnce<T extends object>(parts: (value: T) => readonly object[] = () => []) {
   const digests = new WeakMap<T, string>();

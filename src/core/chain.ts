@@ -31,16 +31,17 @@ export function lastSegment(chain: Chain): Segment {
 }
 
 /**
- * Returns the exclusive end of a segment, or `undefined` while it accepts appends. If a loss was accepted, the segment
- * ends where the loss starts, even before it has a successor and regardless of what returning servers hold.
+ * Returns the exclusive end of a segment, or `undefined` while it accepts appends. If a loss was accepted,
+ * the segment ends where the loss starts, even before it has a successor and regardless of what returning
+ * servers hold.
  */
 export function endOfSegment({ end, loss }: Segment): Position | undefined {
   return end ?? loss?.from;
 }
 
 /**
- * Returns the segment that holds a position, or `undefined` if the position is below the first segment or in an
- * accepted loss.
+ * Returns the segment that holds a position, or `undefined` if the position is below the first segment or in
+ * an accepted loss.
  */
 export function segmentAt(chain: Chain, position: Position): Segment | undefined {
   let low = 0;
@@ -59,7 +60,10 @@ export function segmentAt(chain: Chain, position: Position): Segment | undefined
 
 const segmentIndexes = new WeakMap<readonly Segment[], ReadonlyMap<LogletId, Segment>>();
 
-/** Finds the segment of a loglet. The chain is indexed on first use, so calling this for every segment is linear. */
+/**
+ * Finds the segment of a loglet. The chain is indexed on first use, so calling this for every segment is
+ * linear.
+ */
 export function findSegment({ segments }: Pick<Chain, 'segments'>, logletId: LogletId): Segment | undefined {
   const index = segmentIndexes.get(segments) ?? new Map(segments.map((one) => [one.logletId, one]));
   segmentIndexes.set(segments, index);
@@ -94,12 +98,12 @@ export function trimChain(chain: Chain, trimPoint: Position): Chain {
 }
 
 /**
- * Drops the segments that lie entirely below the trim point. The last segment is never dropped. An empty segment at the
- * trim point is kept, because its stores are witnesses of its successor.
+ * Drops the segments that lie entirely below the trim point. The last segment is never dropped. An empty
+ * segment at the trim point is kept, because its stores are witnesses of its successor.
  *
- * A segment with separate stripes stays while the lineage of the last loglet names it. Releases up to 3c403f12 cannot
- * parse that lineage, and first meet it in the replies to their seal. They cannot parse the segment either, so keeping it
- * makes them fail before they seal a log that they could not continue.
+ * A segment with separate stripes stays while the lineage of the last loglet names it. Releases up to
+ * 3c403f12 cannot parse that lineage, and first meet it in the replies to their seal. They cannot parse the
+ * segment either, so keeping it makes them fail before they seal a log that they could not continue.
  */
 export function segmentsAfterTrim(segments: readonly Segment[], trimPoint: Position): Segment[] {
   const lineageStart = segments.length - 1 - LIMITS.lineageLength;
@@ -150,8 +154,8 @@ function archiveProblems({ index, kind, archive, start, end }: Segment): string[
 }
 
 /**
- * Only an ended segment can have later copies. They must be outside the nodeset, or they would be mistaken for a
- * member's own copy.
+ * Only an ended segment can have later copies. They must be outside the nodeset, or they would be mistaken
+ * for a member's own copy.
  */
 function copiesProblems({ index, copies = [], nodeset, end }: Segment): string[] {
   if (copies.length > 0 && end === undefined) return [`Segment ${index} has later copies, but no end.`];
@@ -162,7 +166,9 @@ function copiesProblems({ index, copies = [], nodeset, end }: Segment): string[]
   return isRepeated ? [`Segment ${index} names a store twice.`] : [];
 }
 
-/** One appended record and its position. `crc` is the CRC-32C of the payload, and is checked on every read. */
+/**
+ * One appended record and its position. `crc` is the CRC-32C of the payload, and is checked on every read.
+ */
 export interface Entry {
   readonly position: Position;
   readonly payload: Uint8Array;
@@ -182,9 +188,9 @@ export type RegisterState =
   | 'newer';
 
 /**
- * Within a generation, every version continues the previous one. A register that was rolled back and then changed can
- * reach a higher version than the remembered one while holding a different chain. Only a comparison of the segments
- * detects this.
+ * Within a generation, every version continues the previous one. A register that was rolled back and then
+ * changed can reach a higher version than the remembered one while holding a different chain. Only a
+ * comparison of the segments detects this.
  */
 export function registerState(register: Chain | undefined, remembered: Chain | undefined): RegisterState {
   if (remembered === undefined) return register === undefined ? 'same' : 'newer';
@@ -198,8 +204,8 @@ export function registerState(register: Chain | undefined, remembered: Chain | u
 }
 
 /**
- * Counts the versions of the register that the remembered chain lacks. If the register is in a later generation, all
- * versions of that generation count.
+ * Counts the versions of the register that the remembered chain lacks. If the register is in a later
+ * generation, all versions of that generation count.
  */
 export function versionsBehind(register: Chain, remembered: Chain | undefined): number {
   if (remembered !== undefined && compareMoments(register, remembered) <= 0) return 0;
@@ -213,8 +219,9 @@ function continues(before: Chain, later: Chain): boolean {
 }
 
 /**
- * Returns the indexes of the segments that differ in a later chain. Within a generation, a segment keeps its loglet,
- * and once it has ended, it keeps its end. Its accepted loss, its archive and its later copies may change at any time.
+ * Returns the indexes of the segments that differ in a later chain. Within a generation, a segment keeps its
+ * loglet, and once it has ended, it keeps its end. Its accepted loss, its archive and its later copies may
+ * change at any time.
  */
 export function rewrittenSegments(before: Chain, after: Chain): number[] {
   const later = new Map(after.segments.map((segment) => [segment.index, segment]));
@@ -222,8 +229,8 @@ export function rewrittenSegments(before: Chain, after: Chain): number[] {
   return before.segments
     .filter((segment) => {
       const now = later.get(segment.index);
-      // A segment that the later chain lacks must have been trimmed. If it was the last segment of the earlier chain,
-      // it ended in some version between the two chains.
+      // A segment that the later chain lacks must have been trimmed. If it was the last segment of the
+      // earlier chain, it ended in some version between the two chains.
       if (now === undefined)
         return segment.index >= first || (segment.end ?? segment.start) > after.trimPoint;
       const isEndUnchanged = segment.end === undefined || segment.end === now.end;

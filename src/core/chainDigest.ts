@@ -7,9 +7,9 @@ interface HasSegments {
 }
 
 /**
- * The state of a hash after the first segments of a chain. In canonical JSON, the fields that change with every version
- * follow the segments, so the next version can usually continue from this state. Without it, hashing every version of a
- * growing chain would take quadratic time.
+ * The state of a hash after the first segments of a chain. In canonical JSON, the fields that change with
+ * every version follow the segments, so the next version can usually continue from this state. Without it,
+ * hashing every version of a growing chain would take quadratic time.
  */
 interface Checkpoint {
   /** The text before the first segment. */
@@ -25,7 +25,10 @@ const CHECKPOINT_EVERY = 64;
 const checkpoints = new WeakMap<object, Checkpoint>();
 const digests = new WeakMap<object, string>();
 
-/** Returns the SHA-256 of a chain's canonical JSON. The chain and its segments must not be modified afterwards. */
+/**
+ * Returns the SHA-256 of a chain's canonical JSON. The chain and its segments must not be modified
+ * afterwards.
+ */
 export function digestChain(chain: HasSegments): string {
   const digest = digests.get(chain) ?? computeDigest(chain);
   digests.set(chain, digest);
@@ -53,7 +56,8 @@ function hashSettled(opening: string, segments: readonly object[]): Hash {
   const [first] = segments;
   if (first === undefined) return createHash('sha256').update(opening);
   const known = checkpoints.get(first);
-  // Segments are compared by identity. An equal copy is hashed again, which is slower but gives the same result.
+  // Segments are compared by identity. An equal copy is hashed again, which is slower but gives the same
+  // result.
   const isUsable = known?.opening === opening && known.segments.every((one, at) => one === segments[at]);
   const hash = isUsable ? known.hash.copy() : createHash('sha256').update(opening);
   const added = segments.slice(isUsable ? known.segments.length : 0);

@@ -14,7 +14,10 @@ export function shellWords(line: string): string[] {
   return words.map((word) => word.replace(/'([^']*)'|\\(.)/g, (_, quoted, escaped) => quoted ?? escaped));
 }
 
-/** A command that the program proposes. Code inspects `verb` and `args`; the text is only for output, including JSON. */
+/**
+ * A command that the program proposes. Code inspects `verb` and `args`; the text is only for output,
+ * including JSON.
+ */
 export class NextCommand {
   /** The path in the command table, such as `backups verify`. */
   readonly verb: string;
@@ -47,8 +50,8 @@ export function inlineCommand(verb: CommandPath, ...args: readonly string[]): st
 const MOST_TYPED = 4;
 
 /**
- * Builds a `reconfigure` or `seal` command for these logs. For many logs it uses `--all`, which selects every log that
- * needs it.
+ * Builds a `reconfigure` or `seal` command for these logs. For many logs it uses `--all`, which selects every
+ * log that needs it.
  */
 export function commandOn(verb: 'reconfigure' | 'seal', logs: readonly string[]): NextCommand {
   return new NextCommand(verb, logs.length > MOST_TYPED ? ['--all'] : logs);

@@ -1,6 +1,6 @@
 /**
- * The files that declare options add them here with `declare module`: `global`, `commands` and `earlier`. This file
- * cannot import them, because they depend on it.
+ * The files that declare options add them here with `declare module`: `global`, `commands` and `earlier`.
+ * This file cannot import them, because they depend on it.
  */
 export interface Declarations extends Record<never, never> {}
 

@@ -1,6 +1,6 @@
 /**
- * `Math.max`, `Math.min` and `sort` do not handle bigints. Strings are compared by code unit, so the order is the same
- * in every locale.
+ * `Math.max`, `Math.min` and `sort` do not handle bigints. Strings are compared by code unit, so the order is
+ * the same in every locale.
  */
 export function ascending<T extends bigint | string>(a: T, b: T): number {
   return a < b ? -1 : a > b ? 1 : 0;
@@ -36,7 +36,10 @@ export function sumBy<T>(all: readonly T[], count: (one: T) => number): number {
   return all.reduce((sum, one) => sum + count(one), 0);
 }
 
-/** A copy without the properties whose value is `undefined`, for types and formats in which they must be absent. */
+/**
+ * A copy without the properties whose value is `undefined`, for types and formats in which they must be
+ * absent.
+ */
 export function omitUndefined<const T extends object>(
   values: T,
 ): { [K in keyof T]?: Exclude<T[K], undefined> } {
@@ -49,7 +52,9 @@ export function chunked<T>(all: readonly T[], size: number): T[][] {
   return Array.from({ length }, (_, index) => all.slice(index * size, (index + 1) * size));
 }
 
-/** Removes items from the front of a queue for as long as they fit in one batch. It always takes the first. */
+/**
+ * Removes items from the front of a queue for as long as they fit in one batch. It always takes the first.
+ */
 export function takeBatch<T>(queue: T[], fits: (item: T, index: number) => boolean): T[] {
   const count = queue.findIndex((item, index) => !fits(item, index) && index > 0);
   return queue.splice(0, count < 0 ? queue.length : count);

@@ -24,8 +24,8 @@ export type Risk =
   | { readonly kind: (typeof NAMING)[number]; readonly subject: string };
 
 /**
- * A risk as plans and journals store it, and as the operator types it: `--accept-loss orders`. A plan's id covers this
- * text. Only this file builds it or takes it apart.
+ * A risk as plans and journals store it, and as the operator types it: `--accept-loss orders`. A plan's id
+ * covers this text. Only this file builds it or takes it apart.
  */
 export type ConsentFlag = string & { readonly brand: 'ConsentFlag' };
 

@@ -3,10 +3,10 @@ import type { ObservedServer } from './evidence.ts';
 import type { ServerId, StoreId } from './ids.ts';
 
 /**
- * The coverage proof (protocol §5, where the chain ends) decides whether loglet L could have a successor that we have
- * not seen. A successor is provisioned on *every* store of its nodeset before it can be installed. A store that is
- * proven to be as old as L and does not hold the successor is therefore not in that nodeset. All other stores are
- * non-witnesses. If they cannot host an admissible successor, none exists.
+ * The coverage proof (protocol §5, where the chain ends) decides whether loglet L could have a successor that
+ * we have not seen. A successor is provisioned on *every* store of its nodeset before it can be installed. A
+ * store that is proven to be as old as L and does not hold the successor is therefore not in that nodeset.
+ * All other stores are non-witnesses. If they cannot host an admissible successor, none exists.
  */
 export interface Coverage {
   readonly nonWitnesses: readonly NonWitness[];
@@ -22,13 +22,15 @@ export interface NonWitness {
 interface CoverageInput {
   readonly servers: readonly ObservedServer[];
   /**
-   * Stores that are proven to be at least as old as L, because L or an installed loglet of lower or equal index names
-   * them.
+   * Stores that are proven to be at least as old as L, because L or an installed loglet of lower or equal
+   * index names them.
    */
   readonly oldStores: Pick<ReadonlySet<StoreId>, 'has'>;
   /** The stores that L's `retired` lists. */
   readonly retired: ReadonlySet<StoreId>;
-  /** Every store ever named for each server. It shows whether all stores of an unreachable server are retired. */
+  /**
+   * Every store ever named for each server. It shows whether all stores of an unreachable server are retired.
+   */
   readonly storesOf: ReadonlyMap<ServerId, ReadonlySet<StoreId>>;
   /** Servers that hold records that could not be read or verified. */
   readonly damagedServers: ReadonlySet<ServerId>;

@@ -30,8 +30,8 @@ export function toSegment(descriptor: Descriptor): Segment {
 }
 
 /**
- * Reports whether a segment matches its descriptor. Fields that the chain added later are ignored. A rebuilt segment
- * may lack its sequencer.
+ * Reports whether a segment matches its descriptor. Fields that the chain added later are ignored. A rebuilt
+ * segment may lack its sequencer.
  */
 export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean {
   const { index, logletId, start, nodeset, durability, sequencer = descriptor.sequencer } = segment;
@@ -41,15 +41,17 @@ export function isDescribedBy(segment: Segment, descriptor: Descriptor): boolean
 }
 
 /**
- * Returns the kind that a segment's descriptor must have. It may be unknown for an archive, and is unknown for a segment that was
- * rebuilt from a lineage, which records neither the kind nor the sequencer.
+ * Returns the kind that a segment's descriptor must have. It may be unknown for an archive, and is unknown
+ * for a segment that was rebuilt from a lineage, which records neither the kind nor the sequencer.
  */
 export function knownKind({ kind, sequencer }: Segment): LogletKind | undefined {
   if (sequencer?.stripes !== undefined) return 'striped';
   return kind === 'archive' || sequencer === undefined ? undefined : kind;
 }
 
-/** Builds the descriptor of the successor of a chain's last loglet. It starts where that loglet was sealed. */
+/**
+ * Builds the descriptor of the successor of a chain's last loglet. It starts where that loglet was sealed.
+ */
 export function successorDescriptor(
   chain: Chain,
   start: Position,

@@ -24,7 +24,8 @@ export const SCOPES = ['node', 'zone', 'region'] as const;
 export type Scope = (typeof SCOPES)[number];
 
 /**
- * For each named scope, the number of its domains in which an entry must have a copy (Bifrost's replication property).
+ * For each named scope, the number of its domains in which an entry must have a copy (Bifrost's replication
+ * property).
  */
 export type ScopedCopies = { readonly [S in Scope]?: number };
 
@@ -56,7 +57,9 @@ export function namedScopes(copies: ScopedCopies): { readonly scope: Scope; read
   });
 }
 
-/** Groups members by their failure domain at this scope. A member whose location specifies none is omitted. */
+/**
+ * Groups members by their failure domain at this scope. A member whose location specifies none is omitted.
+ */
 export function byDomain<M extends Located>(scope: Scope, members: readonly M[]): Map<string, M[]> {
   return grouped(members, (member) => domainOf(scope, member));
 }
@@ -66,8 +69,8 @@ export function countZones(members: Iterable<{ readonly location: Location }>): 
 }
 
 /**
- * Formats a policy as users write it: `all`, `majority`, `count:2`, `spread:zone=2,copies=3`, `any-of:a+b,a+c` or
- * `{zone: 2, node: 3}`.
+ * Formats a policy as users write it: `all`, `majority`, `count:2`, `spread:zone=2,copies=3`,
+ * `any-of:a+b,a+c` or `{zone: 2, node: 3}`.
  */
 export function describeDurability(policy: Durability): string {
   switch (policy.kind) {
@@ -119,7 +122,8 @@ function parseScopes(text: string): Durability | undefined {
 }
 
 /**
- * Lists the reasons why a policy is invalid for a nodeset, as full sentences for the operator. Empty if it is valid.
+ * Lists the reasons why a policy is invalid for a nodeset, as full sentences for the operator. Empty if it is
+ * valid.
  */
 export function durabilityProblems(policy: Durability, nodeset: readonly NodesetMember[]): string[] {
   const size = nodeset.length;
@@ -195,8 +199,9 @@ export function describeRule({ durability, minNodesetSize, minZones }: Successor
 }
 
 /**
- * The rule that allows a successor on a ZooKeeper ensemble. Its policy equals `all` on that one store, but it names
- * the store. A rule that allowed `all` on any one store would let every unreachable LogServer hide a successor.
+ * The rule that allows a successor on a ZooKeeper ensemble. Its policy equals `all` on that one store, but it
+ * names the store. A rule that allowed `all` on any one store would let every unreachable LogServer hide a
+ * successor.
  */
 export function ensembleRule(ensemble: ServerId): SuccessorRule {
   return { durability: { kind: 'any-of', quorums: [[ensemble]] }, minNodesetSize: 1, minZones: 0 };

@@ -14,19 +14,26 @@ export const ENSEMBLE_LOCATION: Location = 'zookeeper';
 export interface EnsembleMember {
   readonly address: string;
   readonly problem?: string;
-  /** `leader`, `follower`, `observer` or `standalone`. Absent if the server does not serve, or does not disclose it. */
+  /**
+   * `leader`, `follower`, `observer` or `standalone`. Absent if the server does not serve, or does not
+   * disclose it.
+   */
   readonly mode?: string;
 }
 
 /**
- * Explains why the members do not form one ensemble, or returns `undefined` if nothing shows that. A standalone server is
- * reported even while the others are down, because they will not have its writes when they return.
+ * Explains why the members do not form one ensemble, or returns `undefined` if nothing shows that. A
+ * standalone server is reported even while the others are down, because they will not have its writes when
+ * they return.
  */
 export function describeSplit(members: readonly EnsembleMember[]): string | undefined {
   const inMode = (wanted: string) => members.flatMap(({ address, mode }) => (mode === wanted ? address : []));
   const [standalone, leaders] = [inMode('standalone'), inMode('leader')];
   if (members.length > 1 && standalone.length > 0)
-    return `${listed(standalone)} ${inflect(standalone.length, 'runs', 'run')} standalone, without the other members`;
+    return (
+      `${listed(standalone)} ${inflect(standalone.length, 'runs', 'run')} standalone, ` +
+      'without the other members'
+    );
   return leaders.length > 1 ? `${listed(leaders)} each lead an ensemble of their own` : undefined;
 }
 
@@ -43,7 +50,10 @@ export class EnsembleSplit extends PortError {
   }
 }
 
-/** How many more members may fail before the ensemble has no quorum. It is negative if the quorum is already lost. */
+/**
+ * How many more members may fail before the ensemble has no quorum. It is negative if the quorum is already
+ * lost.
+ */
 export function spareMembers(members: readonly EnsembleMember[]): number {
   const voters = members.filter(({ mode }) => mode !== 'observer');
   const serving = voters.filter(({ problem }) => problem === undefined).length;
@@ -51,8 +61,8 @@ export function spareMembers(members: readonly EnsembleMember[]): number {
 }
 
 /**
- * Describes the members that do not serve clients or have no vote, and the margin that is left. Returns `undefined` if
- * there are none.
+ * Describes the members that do not serve clients or have no vote, and the margin that is left. Returns
+ * `undefined` if there are none.
  */
 export function describeDegraded(members: readonly EnsembleMember[]): string | undefined {
   const failed = members.flatMap(({ address, problem, mode }) => {
@@ -63,7 +73,10 @@ export function describeDegraded(members: readonly EnsembleMember[]): string | u
   const spare = spareMembers(members);
   const margin = spare > 0 ? `${spare + 1} more members fail` : 'one more member fails';
   const work = members.some(({ mode }) => mode === 'observer') ? 'vote' : 'serve clients';
-  return `${members.length - failed.length} of ${members.length} members ${work} (${failed.join('; ')}), and it loses its quorum if ${margin}`;
+  return (
+    `${members.length - failed.length} of ${members.length} members ${work} (${failed.join('; ')}), ` +
+    `and it loses its quorum if ${margin}`
+  );
 }
 
 /** Whether a loglet is known to be a ZooKeeper loglet. */
@@ -87,8 +100,9 @@ interface Store {
 }
 
 /**
- * Whether an ordinary reconfiguration could continue the log on these stores. It never moves a log to an ensemble, so
- * an ensemble counts only if the log is already on it. Proofs use `canHostSuccessor`, which counts every possibility.
+ * Whether an ordinary reconfiguration could continue the log on these stores. It never moves a log to an
+ * ensemble, so an ensemble counts only if the log is already on it. Proofs use `canHostSuccessor`, which
+ * counts every possibility.
  */
 export function canContinue(chain: Pick<Chain, 'segments' | 'nextRules'>, stores: readonly Store[]): boolean {
   const logServers = stores.filter((store) => !isEnsemble(store));

@@ -13,8 +13,8 @@ export const EXIT = {
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 /**
- * Every error that a user can see, with its permanent code, short title, exit code and default hint. The code that
- * throws may supply a more specific hint. Codes are never renamed or deleted.
+ * Every error that a user can see, with its permanent code, short title, exit code and default hint. The code
+ * that throws may supply a more specific hint. Codes are never renamed or deleted.
  */
 export const ERROR_CATALOGUE = {
   E_USAGE: {
@@ -65,12 +65,16 @@ export const ERROR_CATALOGUE = {
   E_METASTORE_SPLIT: {
     title: 'The MetaStore is split into several clusters',
     exit: EXIT.refused,
-    hint: '`vlog-dr assess` lists the clusters. Stop the members of the outdated one, or remove their endpoints from the configuration.',
+    hint:
+      '`vlog-dr assess` lists the clusters. ' +
+      'Stop the members of the outdated one, or remove their endpoints from the configuration.',
   },
   E_SERVER_ALIVE: {
     title: 'The server is running',
     exit: EXIT.refused,
-    hint: 'Run `vlog-dr doctor`, and correct the address, network path or credentials. To give the server up anyway, stop its process first.',
+    hint:
+      'Run `vlog-dr doctor`, and correct the address, network path or credentials. ' +
+      'To give the server up anyway, stop its process first.',
   },
   E_DENIED: {
     title: 'Access was denied',
@@ -150,17 +154,23 @@ export const ERROR_CATALOGUE = {
   E_FORK: {
     title: 'Two control planes wrote different chains',
     exit: EXIT.refused,
-    hint: 'Decide which side is right, and keep it with `--choose-side`: `vlog-dr playbook run split-brain` guides you through it.',
+    hint:
+      'Decide which side is right, and keep it with `--choose-side`: ' +
+      '`vlog-dr playbook run split-brain` guides you through it.',
   },
   E_STALE_REGISTER: {
     title: 'The MetaStore is out of date',
     exit: EXIT.refused,
-    hint: 'Run `vlog-dr rebuild-metastore --from-loglets` to update the register from the loglets and backups.',
+    hint:
+      'Run `vlog-dr rebuild-metastore --from-loglets` to update the register from ' +
+      'the loglets and backups.',
   },
   E_STALE_GENERATION: {
     title: 'A later recovery has taken over this cluster',
     exit: EXIT.refused,
-    hint: 'Use the MetaStore of that recovery. If the recovery never wrote to one, run `vlog-dr rebuild-metastore --from-loglets`.',
+    hint:
+      'Use the MetaStore of that recovery. ' +
+      'If the recovery never wrote to one, run `vlog-dr rebuild-metastore --from-loglets`.',
   },
   E_FENCED: {
     title: 'The repository was fenced by a recovery',
@@ -180,7 +190,9 @@ export const ERROR_CATALOGUE = {
   E_WRONG_REPOSITORY: {
     title: 'This is not the repository that the log requires',
     exit: EXIT.refused,
-    hint: 'Bring the required repository back, or correct its address. If it is permanently lost, run `vlog-dr rebuild-metastore --repository-destroyed --apply`, and then `vlog-dr backup`.',
+    hint:
+      'Bring the required repository back, or correct its address. If it is permanently lost, ' +
+      'run `vlog-dr rebuild-metastore --repository-destroyed --apply`, and then `vlog-dr backup`.',
   },
   E_METASTORE_LOST: {
     title: 'The MetaStore has no chain of this log',
@@ -195,7 +207,9 @@ export const ERROR_CATALOGUE = {
   E_REPOSITORY_UNAVAILABLE: {
     title: 'The repository does not answer',
     exit: EXIT.unreachable,
-    hint: '`vlog-dr doctor` checks its address and credentials. If it is permanently lost, run `vlog-dr playbook run repository-lost`.',
+    hint:
+      '`vlog-dr doctor` checks its address and credentials. ' +
+      'If it is permanently lost, run `vlog-dr playbook run repository-lost`.',
   },
   E_UNREACHABLE: {
     title: 'Not enough servers answer',
@@ -205,7 +219,9 @@ export const ERROR_CATALOGUE = {
   E_NODE_CONTROL: {
     title: 'A node could not be stopped, changed or started',
     exit: EXIT.unreachable,
-    hint: 'Fix the cause, and then resume the run or repeat the command. `vlog-dr doctor` checks the access to every node.',
+    hint:
+      'Fix the cause, and then resume the run or repeat the command. ' +
+      '`vlog-dr doctor` checks the access to every node.',
   },
   E_OUTCOME_UNKNOWN: {
     title: 'The outcome of the request is unknown',
@@ -255,7 +271,9 @@ export const ERROR_CATALOGUE = {
   E_STILL_NEEDED: {
     title: 'The server is still needed',
     exit: EXIT.refused,
-    hint: 'Complete the steps named above, and plan again. If the server and all its disks are lost, retire it with --destroyed.',
+    hint:
+      'Complete the steps named above, and plan again. ' +
+      'If the server and all its disks are lost, retire it with --destroyed.',
   },
   E_STORE_LOCKED: {
     title: 'Another process uses this store',
@@ -312,7 +330,9 @@ export const ERROR_CATALOGUE = {
   E_CHAIN_TOO_LARGE: {
     title: 'The chain does not fit into the MetaStore',
     exit: EXIT.refused,
-    hint: 'Raise the limit or move to another MetaStore; both keep every entry. Trimming (`vlog-dr log trim --help`) also makes room, but deletes entries.',
+    hint:
+      'Raise the limit or move to another MetaStore; both keep every entry. ' +
+      'Trimming (`vlog-dr log trim --help`) also makes room, but deletes entries.',
   },
   E_UNEXPECTED: {
     title: 'An unexpected error occurred',

@@ -1,6 +1,8 @@
 import { ERROR_CATALOGUE, type ErrorCode } from './errorCatalogue.ts';
 
-/** The statement that a failed call changed nothing. A run omits it if its earlier steps did change something. */
+/**
+ * The statement that a failed call changed nothing. A run omits it if its earlier steps did change something.
+ */
 export class NoChange {
   readonly text: string;
 
@@ -25,8 +27,8 @@ interface Details {
 }
 
 /**
- * An error that stops a command. It tells the user what happened, the state of the data, and what to do next. An
- * unhealthy cluster is reported as a finding instead, and a bug in vlog-dr as an assertion failure.
+ * An error that stops a command. It tells the user what happened, the state of the data, and what to do next.
+ * An unhealthy cluster is reported as a finding instead, and a bug in vlog-dr as an assertion failure.
  */
 export class DrError extends Error {
   readonly code: ErrorCode;
@@ -58,8 +60,8 @@ export function refusal(code: ErrorCode, details: Omit<Details, 'effect'>): DrEr
 
 /**
  * The ways in which a port can fail. Each driver translates its own errors to these once, at its boundary.
- * `unavailable` guarantees that the call had no effect. After `outcomeUnknown` it may have had one, so the caller must
- * read the state back before it decides what to do.
+ * `unavailable` guarantees that the call had no effect. After `outcomeUnknown` it may have had one, so the
+ * caller must read the state back before it decides what to do.
  */
 export const PORT_FAILURES = [
   'notFound',
@@ -100,8 +102,8 @@ export class PortError extends Error {
 }
 
 /**
- * The running version of the engine does not offer this call. The error's kind is `notFound`, so callers that can do
- * without the call need no special case.
+ * The running version of the engine does not offer this call. The error's kind is `notFound`, so callers that
+ * can do without the call need no special case.
  */
 export class NotOffered extends PortError {
   constructor(details: { subject: string; message: string }) {
@@ -109,7 +111,10 @@ export class NotOffered extends PortError {
   }
 }
 
-/** The bytes pass their checksum but are in a format that this version cannot read. They must not be treated as damage. */
+/**
+ * The bytes pass their checksum but are in a format that this version cannot read. They must not be treated
+ * as damage.
+ */
 export class UnknownVersion extends PortError {
   constructor(subject: string, cause?: unknown) {
     const message =
@@ -129,7 +134,9 @@ export function isFailure(error: unknown): error is Failure {
   return error instanceof DrError || error instanceof PortError;
 }
 
-/** Runs `call`, and returns a `PortError` of the given kinds (by default, of any kind) instead of throwing it. */
+/**
+ * Runs `call`, and returns a `PortError` of the given kinds (by default, of any kind) instead of throwing it.
+ */
 export async function attempt<T>(call: () => Promise<T>, ...failures: PortFailure[]): Promise<T | PortError> {
   try {
     return await call();
@@ -148,7 +155,10 @@ export async function ignorePortError<T>(
   return result instanceof PortError ? undefined : result;
 }
 
-/** Runs `call`, and returns `undefined` in place of a `DrError` with one of these codes (by default, any code). */
+/**
+ * Runs `call`, and returns `undefined` in place of a `DrError` with one of these codes (by default, any
+ * code).
+ */
 export async function ignoreDrError<T>(
   call: () => T | Promise<T>,
   ...codes: ErrorCode[]
@@ -174,14 +184,19 @@ export function messageOf(error: unknown): string {
 
 const CAUSE_LENGTH = 300;
 
-/** Formats a thrown value as one sentence on one line. It accepts any value, because an SDK may throw anything. */
+/**
+ * Formats a thrown value as one sentence on one line. It accepts any value, because an SDK may throw
+ * anything.
+ */
 export function causeOf(error: unknown): string {
   const message = error instanceof Error ? error.message || error.name : String(error);
   const line = message.replaceAll(/\s+/g, ' ').trim().slice(0, CAUSE_LENGTH);
   return /[.!?]$/.test(line) ? line : `${line}.`;
 }
 
-/** Like `causeOf`, but omits the failed call. Use it in a sentence that already says what could not be done. */
+/**
+ * Like `causeOf`, but omits the failed call. Use it in a sentence that already says what could not be done.
+ */
 export function reasonOf(error: unknown): string {
   return causeOf(error instanceof PortError ? error.detail : error);
 }

@@ -22,8 +22,8 @@ export type ServerAnswer =
       readonly kind: 'answered';
       readonly status: ServerStatus;
       /**
-       * True if this was read from the data directory of a stopped server. It counts as evidence, but cannot be fenced
-       * or sealed.
+       * True if this was read from the data directory of a stopped server. It counts as evidence, but cannot
+       * be fenced or sealed.
        */
       readonly offline: boolean;
       readonly trims: readonly LogTrim[];
@@ -35,7 +35,10 @@ export type ServerAnswer =
       readonly detail: string;
       /** The server is running, but it rejected our credentials, or the TLS handshake failed. */
       readonly accessFailure?: AccessFailure;
-      /** Present if other servers can reach this one. Only an assessment asks them, and no proof depends on it. */
+      /**
+       * Present if other servers can reach this one. Only an assessment asks them, and no proof depends on
+       * it.
+       */
       readonly sighting?: Sighting;
     }
   /** A formatted store without a generation. Its disk is new, so it holds nothing and proves nothing. */
@@ -53,8 +56,8 @@ export interface ObservedServer {
 }
 
 /**
- * Reports whether a server is known to be running although this machine could not examine it. If `storeId` is given,
- * the server must also not be known to have a different disk.
+ * Reports whether a server is known to be running although this machine could not examine it. If `storeId` is
+ * given, the server must also not be known to have a different disk.
  */
 export function isRunningUnseen(server: ObservedServer | undefined, storeId?: StoreId): boolean {
   if (server?.answer.kind !== 'silent') return false;
@@ -64,8 +67,8 @@ export function isRunningUnseen(server: ObservedServer | undefined, storeId?: St
 }
 
 /**
- * A chain that was once read from the register. It comes from a snapshot, a client's cache or a surviving MetaStore
- * member.
+ * A chain that was once read from the register. It comes from a snapshot, a client's cache or a surviving
+ * MetaStore member.
  */
 export interface ChainEvidence {
   readonly source: 'snapshot' | 'cache' | 'metastore' | 'register';
@@ -90,7 +93,10 @@ export interface RepositoryEvidence {
    * put-if-absent.
    */
   readonly canFence: boolean;
-  /** The reason why the repository is readable but not writable: it is full, or this account has read-only access. */
+  /**
+   * The reason why the repository is readable but not writable: it is full, or this account has read-only
+   * access.
+   */
   readonly readOnly?: string;
   readonly greatestClaim?: Generation;
   /** Only objects signed by a trusted key are read from the repository. */
@@ -107,7 +113,9 @@ export interface BackedUpLoglet {
   readonly hasManifest: boolean;
 }
 
-/** Everything that is known about a cluster at one moment. It is plain data, and planning is a function of it. */
+/**
+ * Everything that is known about a cluster at one moment. It is plain data, and planning is a function of it.
+ */
 export interface Observation {
   readonly clusterId: ClusterId;
   readonly servers: readonly ObservedServer[];
@@ -117,8 +125,8 @@ export interface Observation {
   /** Listed before the servers were asked, so a loglet that ends below its backup has lost entries. */
   readonly backedUp?: readonly BackedUpLoglet[];
   /**
-   * The highest generation number that a recovery has taken in the repository. No other recovery may use it, regardless
-   * of what else is readable there.
+   * The highest generation number that a recovery has taken in the repository. No other recovery may use it,
+   * regardless of what else is readable there.
    */
   readonly numberTaken?: number;
   /** What the target register of each log holds; a log that is absent here has an empty register. */
@@ -150,8 +158,8 @@ export function isWithin(intervals: readonly Interval[], position: Position): bo
 }
 
 /**
- * The sources of evidence that an operator named in addition to the live servers. They are saved with the plan, so that
- * the apply reads the same sources again, on this machine or another.
+ * The sources of evidence that an operator named in addition to the live servers. They are saved with the
+ * plan, so that the apply reads the same sources again, on this machine or another.
  */
 export const evidenceOptionsSchema = z.strictObject({
   /** If false, the repository is not read. */

@@ -12,9 +12,9 @@ export const FIRST_GENERATION: Generation = {
 };
 
 /**
- * How far a generation may be ahead of a server's own. Each recovery raises the number by one, so no cluster reaches
- * this bound. Without it, one bad call could take the highest possible number, and no later recovery could raise a
- * fence.
+ * How far a generation may be ahead of a server's own. Each recovery raises the number by one, so no cluster
+ * reaches this bound. Without it, one bad call could take the highest possible number, and no later recovery
+ * could raise a fence.
  */
 export const MOST_AHEAD = 2 ** 30;
 
@@ -51,8 +51,8 @@ export interface RegisterMoment {
 }
 
 /**
- * Orders two values of a register. The result is negative if `a` is earlier, zero if they are equal, and positive if
- * `a` is later.
+ * Orders two values of a register. The result is negative if `a` is earlier, zero if they are equal, and
+ * positive if `a` is later.
  */
 export function compareMoments(a: RegisterMoment, b: RegisterMoment): number {
   return compareGenerations(a.generation, b.generation) || a.version - b.version;

@@ -1,6 +1,6 @@
 /**
- * Identifier types. They are branded strings, so that one kind cannot be passed as another. The terms log, loglet and
- * chain come from Delos (OSDI 2020); nodeset and trim point come from LogDevice.
+ * Identifier types. They are branded strings, so that one kind cannot be passed as another. The terms log,
+ * loglet and chain come from Delos (OSDI 2020); nodeset and trim point come from LogDevice.
  */
 type Brand<T, Name extends string> = T & { readonly __brand: Name };
 

@@ -10,14 +10,16 @@ export interface JsonStyle {
 
 /** Containers are split down to this depth, which is that of the segments in the chains of a plan. */
 const SPLIT_DEPTH = 5;
-/** The least length of a piece, in characters. For smaller pieces, the overhead of each write would dominate. */
+/**
+ * The least length of a piece, in characters. For smaller pieces, the overhead of each write would dominate.
+ */
 const PIECE_CHARS = 1 << 15;
 /** The longest list whose text is cached, and the number of cached lists. */
 const CACHED = { elements: 64, lists: 1_024 };
 
 /**
- * Yields the JSON text of a value in pieces, with bigints as decimal strings. The plan of a large cluster takes hundreds
- * of megabytes as text, so it is never held in one string.
+ * Yields the JSON text of a value in pieces, with bigints as decimal strings. The plan of a large cluster
+ * takes hundreds of megabytes as text, so it is never held in one string.
  */
 export function* jsonPieces(value: unknown, style: JsonStyle): Iterable<string> {
   const writer = new JsonWriter(style);
@@ -26,8 +28,8 @@ export function* jsonPieces(value: unknown, style: JsonStyle): Iterable<string> 
 }
 
 /**
- * Matches printable ASCII without quotes and backslashes. Nearly every string matches, and testing is faster than
- * escaping.
+ * Matches printable ASCII without quotes and backslashes. Nearly every string matches, and testing is faster
+ * than escaping.
  */
 const NEEDS_NO_ESCAPE = /^[ !#-[\]-~]*$/;
 
@@ -37,7 +39,10 @@ export function quoted(text: string): string {
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** The members of objects with the same keys, in output order. A label is the text between a separator and a value. */
+/**
+ * The members of objects with the same keys, in output order. A label is the text between a separator and a
+ * value.
+ */
 interface Shape {
   readonly keys: readonly string[];
   readonly members: readonly { readonly key: string; readonly label: string }[];

@@ -1,8 +1,8 @@
 import { ascending } from './compare.ts';
 
 /**
- * Compares names in natural order: 1, 2, 10, and `orders-2` before `orders-10`. The order does not depend on the
- * locale.
+ * Compares names in natural order: 1, 2, 10, and `orders-2` before `orders-10`. The order does not depend on
+ * the locale.
  */
 export function byName(a: string, b: string): number {
   const [ofA, ofB] = [splitName(a), splitName(b)];
@@ -24,8 +24,8 @@ function splitName(name: string): string[] {
 const MOST_PIECES = 8;
 
 /**
- * Formats log names for a sentence: `log 7`; `logs 1–60`; `logs 1–3, 7 and orders`; `214 logs (1, 3, 5, 7, 9, 11, 13,
- * 15, …)`.
+ * Formats log names for a sentence: `log 7`; `logs 1–60`; `logs 1–3, 7 and orders`;
+ * `214 logs (1, 3, 5, 7, 9, 11, 13, 15, …)`.
  */
 export function logsText(logs: readonly string[]): string {
   const ids = [...new Set(logs)].sort(byName);

@@ -1,15 +1,18 @@
 import type { Segment } from './chain.ts';
 
-/** How the kinds of loglet differ, for the code that never opens one. `log/loglets/kinds.ts` opens and places them. */
+/**
+ * How the kinds of loglet differ, for the code that never opens one. `log/loglets/kinds.ts` opens and places
+ * them.
+ */
 interface LogletTraits {
   /**
-   * The system that holds and replicates the loglet, if LogServers do not. It appears as the loglet's only store and as its
-   * sequencer, so policies, nodeset sizes and placement do not apply.
+   * The system that holds and replicates the loglet, if LogServers do not. It appears as the loglet's only
+   * store and as its sequencer, so policies, nodeset sizes and placement do not apply.
    */
   readonly host?: string;
   /**
-   * Whether a position can be assigned again after the stores were rolled back. A sequencer that keeps its state in memory
-   * never resumes, so it cannot do that.
+   * Whether a position can be assigned again after the stores were rolled back. A sequencer that keeps its
+   * state in memory never resumes, so it cannot do that.
    */
   readonly mayReassignPositions: boolean;
 }
@@ -30,7 +33,10 @@ export function isHosted(loglet: { readonly kind?: Segment['kind'] | undefined }
 export type StoreKind = 'zookeeper';
 
 interface StoreTraits {
-  /** Whether it replicates its data by itself. It then holds only loglets of its own kind, and no copies of others. */
+  /**
+   * Whether it replicates its data by itself. It then holds only loglets of its own kind, and no copies of
+   * others.
+   */
   readonly isEnsemble: boolean;
   /** Names the store at the start of a sentence. */
   describe(id: string): string;
@@ -52,7 +58,8 @@ const STORE_TRAITS: Readonly<Record<StoreKind | 'logServer', StoreTraits>> = {
     isEnsemble: true,
     describe: (id) => `The ZooKeeper ensemble ${id}`,
     whyEmpty:
-      ', because it is new, was wiped, or has another path in the configuration. It holds no entries, and no log can use it until it is admitted.',
+      ', because it is new, was wiped, or has another path in the configuration. ' +
+      'It holds no entries, and no log can use it until it is admitted.',
     unreachableAdvice: ' Start a majority of its members with their existing data directories.',
   },
 };

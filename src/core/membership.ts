@@ -4,13 +4,16 @@ import type { ServerId, StoreId } from './ids.ts';
 
 /** The generation of a cluster, according to the sources that answered. */
 export interface GenerationsSeen {
-  /** The greatest generation among the registers, the newest snapshots and the servers. Absent if none reports one. */
+  /**
+   * The greatest generation among the registers, the newest snapshots and the servers. Absent if none reports
+   * one.
+   */
   readonly generation?: Generation;
   /** The sources that reported `generation`. */
   readonly toldBy: readonly string[];
   /**
-   * The greatest generation among the registers alone. If it is below `generation`, a recovery raised its fence but did
-   * not finish.
+   * The greatest generation among the registers alone. If it is below `generation`, a recovery raised its
+   * fence but did not finish.
    */
   readonly registered?: Generation;
 }

@@ -40,17 +40,22 @@ const ETCD: MetaStoreTraits = {
   hasFixedSize: false,
   nonVoter: ['a learner', 'learners'],
   limitAdvice:
-    'restart each etcd member with a higher `--max-request-bytes` and set `metaStore.maxRequestBytes` to the same value',
+    'restart each etcd member with a higher `--max-request-bytes` and set ' +
+    '`metaStore.maxRequestBytes` to the same value',
   replacementAdvice: 'or replace it after `etcdctl member remove`',
   isolation:
-    'restored under a new token. With --force-new-cluster the cluster id would stay the same, old members could join, and revision numbers would be reused for different values',
+    'restored under a new token. With --force-new-cluster the cluster id would stay the same, ' +
+    'old members could join, and revision numbers would be reused for different values',
   assumption:
-    'You stop any member of the old etcd cluster that returns. The LogServers refuse its generation, but clients that do not know the new cluster would still read old chains from it.',
+    'You stop any member of the old etcd cluster that returns. The LogServers refuse its generation, ' +
+    'but clients that do not know the new cluster would still read old chains from it.',
   addedState: 'serves',
   describeAddition: (member) =>
-    `Add ${member} as a non-voting member until it has caught up. Any old etcd there is stopped, and its data is moved aside.`,
+    `Add ${member} as a non-voting member until it has caught up. ` +
+    'Any old etcd there is stopped, and its data is moved aside.',
   describeOldMember: (member, clusterId) =>
-    `${member} is an old member (etcd cluster ${clusterId}) that has come back. It cannot join, and the LogServers refuse its generation. Stop it: until then, clients that use it see an old chain.`,
+    `${member} is an old member (etcd cluster ${clusterId}) that has come back. It cannot join, ` +
+    'and the LogServers refuse its generation. Stop it: until then, clients that use it see an old chain.',
 };
 
 const ZOOKEEPER: MetaStoreTraits = {
@@ -63,16 +68,19 @@ const ZOOKEEPER: MetaStoreTraits = {
   nonVoter: ['an observer', 'observers'],
   promotionAdvice: 'Make each observer a participant in ZooKeeper, or remove it from the configuration.',
   limitAdvice:
-    'restart each ZooKeeper server with a higher `-Djute.maxbuffer` and set `metaStore.maxBufferBytes` to the same value',
+    'restart each ZooKeeper server with a higher `-Djute.maxbuffer` and set ' +
+    '`metaStore.maxBufferBytes` to the same value',
   replacementAdvice: 'even if it has lost its data',
   isolation: 'restored under a much higher epoch, so that no old member can win an election against it',
   assumption:
-    'No majority of members is started with its old data. A single old member receives the new data when it joins, but an old majority could serve old chains, although the LogServers refuse its generation.',
+    'No majority of members is started with its old data. A single old member receives the new data when ' +
+    'it joins, but an old majority could serve old chains, although the LogServers refuse its generation.',
   addedState: 'started',
   describeAddition: (member) =>
     `Stop any old ZooKeeper on ${member}, move its data aside, and start it with the new data.`,
   describeOldMember: (member) =>
-    `${member} serves older data than the other members, and is not in their ensemble. Stop it, move its \`version-2\` directory aside, and start it with the \`server.N\` lines of the ensemble.`,
+    `${member} serves older data than the other members, and is not in their ensemble. Stop it, ` +
+    'move its `version-2` directory aside, and start it with the `server.N` lines of the ensemble.',
   describeAbandoned: (survivor, keys) =>
     `${survivor} holds ${keys} znodes outside the MetaStore's path. The new ensemble starts without them.`,
 };

@@ -1,15 +1,20 @@
 import { parseDuration, SECOND_MS } from './quantities.ts';
 
-/** A time as it was typed: either in milliseconds since 1970, or relative to a clock that the caller chooses. */
+/**
+ * A time as it was typed: either in milliseconds since 1970, or relative to a clock that the caller chooses.
+ */
 export type Moment = { readonly at: number } | { readonly agoMs: number };
 
 export const MOMENT_FORMS =
-  'a time with its date and zone such as 2026-03-01T14:05:00Z, a relative time such as "10 minutes ago", or seconds since 1970';
+  'a time with its date and zone such as 2026-03-01T14:05:00Z, a relative time such as "10 minutes ago", ' +
+  'or seconds since 1970';
 
 const DATED =
   /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?) ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)$/i;
 
-/** A date without a zone is not accepted, because its meaning would depend on the settings of this machine. */
+/**
+ * A date without a zone is not accepted, because its meaning would depend on the settings of this machine.
+ */
 export function parseMoment(text: string): Moment | undefined {
   if (/^[1-9]\d{12}$/.test(text)) return { at: Number(text) };
   const [, seconds, fraction = ''] = /^@?([1-9]\d{9})(?:\.(\d{1,9}))?$/.exec(text) ?? [];

@@ -29,7 +29,10 @@ const SIZE_UNITS: Units = [
 
 const TERM = /(\d+(?:\.\d+)?) ?([a-z]+)\s*/giy;
 
-/** Parses `90s`, `1.5h`, `1h30m` or `2 weeks` into milliseconds. A bare whole number is valid only with `bareMs`. */
+/**
+ * Parses `90s`, `1.5h`, `1h30m` or `2 weeks` into milliseconds. A bare whole number is valid only with
+ * `bareMs`.
+ */
 export function parseDuration(text: string, bareMs?: number): number | undefined {
   return parseQuantity(text.trim(), TIME_UNITS, bareMs);
 }

@@ -5,9 +5,10 @@ import type { ServerId } from './ids.ts';
 import { replicaGroups } from './stripes.ts';
 
 /**
- * Quorum systems (Flexible Paxos). A system is a list of alternatives, and each alternative is a list of requirements.
- * A set of stores meets a requirement if it has a member in at least `need` of the requirement's groups. The set is a
- * commit quorum if it meets every requirement of some alternative. All policies can be written in this form:
+ * Quorum systems (Flexible Paxos). A system is a list of alternatives, and each alternative is a list of
+ * requirements. A set of stores meets a requirement if it has a member in at least `need` of the
+ * requirement's groups. The set is a commit quorum if it meets every requirement of some alternative. All
+ * policies can be written in this form:
  *
  *   all         one requirement: all n stores
  *   count:k     one requirement: k stores
@@ -15,12 +16,12 @@ import { replicaGroups } from './stripes.ts';
  *   any-of      one alternative for each listed quorum
  *   scopes      one requirement for each named scope; a store without a location in that scope is in none of its groups
  *
- * All other quorums are derived. S is a *seal quorum* if it intersects every commit quorum. Equivalently, every
- * alternative has a requirement of which more than (groups − need) groups are entirely inside S.
+ * All other quorums are derived. S is a *seal quorum* if it intersects every commit quorum. Equivalently,
+ * every alternative has a requirement of which more than (groups − need) groups are entirely inside S.
  *
- * If a loglet's stripes have separate nodesets, the policy applies to each of them. A commit quorum then consists of a
- * commit quorum of every stripe, and a seal quorum of a seal quorum of every stripe. Sealing one stripe would already
- * stop acknowledgements, but would not show how far the other stripes were written.
+ * If a loglet's stripes have separate nodesets, the policy applies to each of them. A commit quorum then
+ * consists of a commit quorum of every stripe, and a seal quorum of a seal quorum of every stripe. Sealing
+ * one stripe would already stop acknowledgements, but would not show how far the other stripes were written.
  */
 export interface QuorumSystem {
   readonly members: readonly ServerId[];
@@ -81,8 +82,8 @@ function listAlternatives(
       return policy.quorums.map((quorum) => {
         const wanted = new Set(quorum);
         const groups = singles.filter((_, bit) => wanted.has(nodeset[bit]?.serverId as ServerId));
-        // A quorum that names a server outside the nodeset can never be met. `durabilityProblems` rejects such a policy
-        // earlier.
+        // A quorum that names a server outside the nodeset can never be met. `durabilityProblems` rejects
+        // such a policy earlier.
         return [{ need: wanted.size, groups }];
       });
     case 'scopes':
@@ -138,14 +139,17 @@ export function containsCommitQuorum(system: QuorumSystem, servers: ReadonlySet<
   return system.stripes.every((alternatives) => commits(alternatives, mask));
 }
 
-/** Reports whether these servers intersect every commit quorum. Once they are sealed, no append can be acknowledged. */
+/**
+ * Reports whether these servers intersect every commit quorum. Once they are sealed, no append can be
+ * acknowledged.
+ */
 export function isSealQuorum(system: QuorumSystem, servers: ReadonlySet<ServerId>): boolean {
   return !commits(system.alternatives, wholeMask(system) & ~toMask(system, servers));
 }
 
 /**
- * Returns the smallest number of responders whose loss leaves the others without a seal quorum. It is 0 if they already
- * lack one, and `undefined` if no loss can have that effect.
+ * Returns the smallest number of responders whose loss leaves the others without a seal quorum. It is 0 if
+ * they already lack one, and `undefined` if no loss can have that effect.
  */
 export function lossesUntilUnsealable(
   system: QuorumSystem,
@@ -159,9 +163,9 @@ export function lossesUntilUnsealable(
 }
 
 /**
- * Returns the smallest number of candidates that must be added to `have` to meet every requirement. Requirements are
- * nested partitions (servers in zones in regions), so a greedy choice is optimal: always take the candidate that helps
- * the most unmet requirements.
+ * Returns the smallest number of candidates that must be added to `have` to meet every requirement.
+ * Requirements are nested partitions (servers in zones in regions), so a greedy choice is optimal: always
+ * take the candidate that helps the most unmet requirements.
  */
 function additionsToMeet(
   requirements: readonly Requirement[],
@@ -198,8 +202,9 @@ function mostServing(unmet: readonly Requirement[], held: Mask, candidates: Mask
 }
 
 /**
- * Returns the minimal sets of unreachable servers whose return would give the responders a seal quorum. Any one set is
- * enough. At most 64 are listed, smallest first. The result is `[[]]` if the responders are already a seal quorum.
+ * Returns the minimal sets of unreachable servers whose return would give the responders a seal quorum. Any
+ * one set is enough. At most 64 are listed, smallest first. The result is `[[]]` if the responders are
+ * already a seal quorum.
  */
 export function setsThatWouldSeal(system: QuorumSystem, responders: ReadonlySet<ServerId>): ServerId[][] {
   const alive = toMask(system, responders);
@@ -213,8 +218,8 @@ export function setsThatWouldSeal(system: QuorumSystem, responders: ReadonlySet<
 }
 
 /**
- * Returns the sets of servers that break a requirement when added to `alive`. A requirement is broken if fewer than
- * `need` of its groups have a member outside the combined set.
+ * Returns the sets of servers that break a requirement when added to `alive`. A requirement is broken if
+ * fewer than `need` of its groups have a member outside the combined set.
  */
 function waysToBreak({ need, groups }: Requirement, alive: Mask): Mask[] {
   const missing = groups.map((group) => group & ~alive).filter((rest) => rest !== 0n);

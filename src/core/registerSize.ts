@@ -7,7 +7,10 @@ import { metaStoreTraits } from './metaStoreKinds.ts';
 
 /** The largest register that a MetaStore accepts. */
 export interface RegisterLimit {
-  /** `etcd` and `zookeeper` limit the stored value, which may be compact. `http` limits the request, which is always plain JSON. */
+  /**
+   * `etcd` and `zookeeper` limit the stored value, which may be compact. `http` limits the request, which is
+   * always plain JSON.
+   */
   readonly of: 'etcd' | 'zookeeper' | 'http';
   readonly bytes: number;
 }
@@ -28,12 +31,17 @@ export function requiredRoom({ bytes }: RegisterLimit): number {
   return Math.min(ROOM_BYTES, Math.floor(bytes / 4));
 }
 
-/** Encodes a register for etcd or ZooKeeper. It stays plain, and readable by earlier releases, up to half of the limit. */
+/**
+ * Encodes a register for etcd or ZooKeeper. It stays plain, and readable by earlier releases, up to half of
+ * the limit.
+ */
 export function encodeWithin(limit: RegisterLimit, logId: LogId, chain: Chain): string {
   return encodeRegister(logId, chain, limit.bytes / 2);
 }
 
-/** Measures the register that would hold a chain. Returns `undefined` if it takes at most half of the limit. */
+/**
+ * Measures the register that would hold a chain. Returns `undefined` if it takes at most half of the limit.
+ */
 export function measureRegister(chain: Chain, limit: RegisterLimit | undefined): RegisterSize | undefined {
   if (limit === undefined || isPlainWithin(chain, limit.bytes / 2)) return undefined;
   const sizeBytes =
@@ -46,10 +54,16 @@ export function measureRegister(chain: Chain, limit: RegisterLimit | undefined):
 export function findRoomProblem(chain: Chain, limit: RegisterLimit | undefined): string | undefined {
   const size = measureRegister(chain, limit);
   if (limit === undefined || size?.isFull !== true) return undefined;
-  return `The chain of log ${chain.logId} takes ${size.sizeBytes} bytes. The MetaStore accepts ${size.limitBytes} bytes, which leaves no room for another segment. ${describeWaysForward(limit)}`;
+  return (
+    `The chain of log ${chain.logId} takes ${size.sizeBytes} bytes. The MetaStore accepts ` +
+    `${size.limitBytes} bytes, which leaves no room for another segment. ${describeWaysForward(limit)}`
+  );
 }
 
-/** Throws `E_CHAIN_TOO_LARGE` unless the chain can get another segment. `effect` describes the state of the log. */
+/**
+ * Throws `E_CHAIN_TOO_LARGE` unless the chain can get another segment. `effect` describes the state of the
+ * log.
+ */
 export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effect: Effect): void {
   const problem = findRoomProblem(chain, limit);
   if (problem === undefined) return;
@@ -63,7 +77,9 @@ export function assertRoom(chain: Chain, limit: RegisterLimit | undefined, effec
 /** The error for a register that a MetaStore does not accept. */
 export function tooLarge(limit: RegisterLimit, logId: LogId, sizeBytes: number, why: string): DrError {
   return new DrError('E_CHAIN_TOO_LARGE', {
-    message: `The chain of log ${logId} is too large for ${metaStoreTraits(limit.of).product}: ${sizeBytes} bytes (${why}). ${describeWaysForward(limit)} The register was not changed.`,
+    message:
+      `The chain of log ${logId} is too large for ${metaStoreTraits(limit.of).product}: ` +
+      `${sizeBytes} bytes (${why}). ${describeWaysForward(limit)} The register was not changed.`,
     context: { logId, sizeBytes },
   });
 }
@@ -71,6 +87,8 @@ export function tooLarge(limit: RegisterLimit, logId: LogId, sizeBytes: number, 
 /** The remedies that keep every entry. Trimming also makes room, but it deletes entries. */
 export function describeWaysForward({ of }: RegisterLimit): string {
   return of === 'http'
-    ? "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), or move to another MetaStore with `vlog-dr rebuild-metastore --into URL`."
-    : `To keep every entry, ${metaStoreTraits(of).limitAdvice}, or move to a \`file\` MetaStore with \`vlog-dr rebuild-metastore --into DIR\`.`;
+    ? "To keep every entry, use the MetaStore's directory directly (`metaStore.dir`), " +
+        'or move to another MetaStore with `vlog-dr rebuild-metastore --into URL`.'
+    : `To keep every entry, ${metaStoreTraits(of).limitAdvice}, ` +
+        'or move to a `file` MetaStore with `vlog-dr rebuild-metastore --into DIR`.';
 }

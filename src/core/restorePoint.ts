@@ -9,8 +9,8 @@ export interface PausedLog {
   /** The chain as it was read before the barrier. */
   readonly chain: Chain;
   /**
-   * The tail of the last loglet, if it was unchanged from before the instant until after it. It is `undefined` if the
-   * tail moved or is unknown.
+   * The tail of the last loglet, if it was unchanged from before the instant until after it. It is
+   * `undefined` if the tail moved or is unknown.
    */
   readonly tail: Position | undefined;
 }
@@ -19,7 +19,9 @@ export interface PausedLog {
 export interface StateAfter {
   /** Every log that has a register. */
   readonly registers: ReadonlyMap<LogId, Chain | undefined>;
-  /** For each loglet, the stores that reported after the instant that they had never been activated for it. */
+  /**
+   * For each loglet, the stores that reported after the instant that they had never been activated for it.
+   */
   readonly idle: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
 }
 
@@ -29,8 +31,8 @@ export type Cut =
   | { readonly shown: false; readonly because: string };
 
 /**
- * Determines whether there was an instant at which no log of the cluster accepted an append (protocol §10), and where
- * each log ended at that instant.
+ * Determines whether there was an instant at which no log of the cluster accepted an append (protocol §10),
+ * and where each log ended at that instant.
  */
 export function findCut(paused: readonly PausedLog[], after: StateAfter): Cut {
   const ends = new Map<LogId, Position>();
@@ -56,7 +58,10 @@ export function listSuccessors({ segments }: Chain, logletId: LogletId): readonl
   return index < 0 ? undefined : segments.slice(index + 1);
 }
 
-/** If the idle stores form a seal quorum, no commit quorum was active, so nothing in the loglet was acknowledged. */
+/**
+ * If the idle stores form a seal quorum, no commit quorum was active, so nothing in the loglet was
+ * acknowledged.
+ */
 function isIdle({ durability, nodeset }: Segment, idle: ReadonlySet<ServerId> = new Set()): boolean {
   return isSealQuorum(quorumSystem(durability, nodeset), idle);
 }
@@ -70,15 +75,15 @@ const TIME_LENGTH = 10;
 const OWNER_LENGTH = 12;
 const TRY_LENGTH = 4;
 /**
- * The limit on attempts to restore a log. A retry is needed only if a disk was lost while the entries were being
- * written.
+ * The limit on attempts to restore a log. A retry is needed only if a disk was lost while the entries were
+ * being written.
  */
 export const MOST_TRIES = 32;
 
 /**
- * The id of the first loglet that a restore gives a log. It is derived from the restore point and the log, so an
- * interrupted restore finds its earlier work, and the chain shows which point the log was restored from. Each retry
- * gets a different id.
+ * The id of the first loglet that a restore gives a log. It is derived from the restore point and the log, so
+ * an interrupted restore finds its earlier work, and the chain shows which point the log was restored from.
+ * Each retry gets a different id.
  */
 export function restoredLoglet(pointId: string, logId: LogId, tries: number): LogletId {
   return logletId(prefixOf(pointId, logId) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));

@@ -7,8 +7,8 @@ import type { LogletState, LogTrim } from './logletState.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem } from './quorum.ts';
 
 /**
- * The decisions of a client that finds loglets outside its chain (protocol §5, hidden siblings). Its register could be
- * an old copy, so such a loglet is not necessarily an orphan: the log may have continued in it.
+ * The decisions of a client that finds loglets outside its chain (protocol §5, hidden siblings). Its register
+ * could be an old copy, so such a loglet is not necessarily an orphan: the log may have continued in it.
  */
 
 type Stores = Descriptor['stores'];
@@ -31,11 +31,11 @@ export interface SiblingCheck {
 }
 
 /**
- * Decides which stores the next descriptor lists. `inherited` are the stores of the last loglet's descriptor, if that
- * loglet is known to have no successor.
+ * Decides which stores the next descriptor lists. `inherited` are the stores of the last loglet's descriptor,
+ * if that loglet is known to have no successor.
  *
- * If a disk was replaced, the list has both the inherited disk and the new one. A rebuild needs the old disk to rule
- * out a sibling, because the new disk knows nothing about the time before it.
+ * If a disk was replaced, the list has both the inherited disk and the new one. A rebuild needs the old disk
+ * to rule out a sibling, because the new disk knows nothing about the time before it.
  */
 export function judgeStores(chain: Chain, inherited: Stores, reports: readonly StoreReport[]): SiblingCheck {
   const clean = reports.filter(
@@ -67,25 +67,30 @@ export function isTrimmedAhead(trim: Omit<LogTrim, 'logId'> | undefined, chain: 
 }
 
 /**
- * Whether a loglet outside the chain competes with it. It does not if a recovery overruled its generation, or if a trim
- * removed it from the front of the chain.
+ * Whether a loglet outside the chain competes with it. It does not if a recovery overruled its generation, or
+ * if a trim removed it from the front of the chain.
  */
 function competes({ descriptor, knownCommitted }: LogletState, chain: Chain): boolean {
   if (compareGenerations(descriptor.generation, chain.generation) < 0) return false;
   return descriptor.index >= (chain.segments[0]?.index ?? 0) || knownCommitted > chain.trimPoint;
 }
 
-/** Whether deleting a loglet outside the chain can destroy neither acknowledged entries nor the evidence of a fork. */
+/**
+ * Whether deleting a loglet outside the chain can destroy neither acknowledged entries nor the evidence of a
+ * fork.
+ */
 export function isDisposable(descriptor: Descriptor, chain: Chain, reports: readonly StoreReport[]): boolean {
   const copies = reports.flatMap((report) => findCopy(report, descriptor) ?? []);
   return !copies.some((state) => competes(state, chain)) || isHarmless(descriptor, chain, reports);
 }
 
 /**
- * Whether the loglet is an ordinary orphan: a seal quorum of its stores responded, and none of them has activated it.
+ * Whether the loglet is an ordinary orphan: a seal quorum of its stores responded, and none of them has
+ * activated it.
  *
- * A loglet that was installed but never activated looks the same, and may have a successor. A rebuild looks for such a
- * successor under the chain's rules. If the loglet has other rules, it must also be shown to have no successor.
+ * A loglet that was installed but never activated looks the same, and may have a successor. A rebuild looks
+ * for such a successor under the chain's rules. If the loglet has other rules, it must also be shown to have
+ * no successor.
  */
 function isHarmless(descriptor: Descriptor, chain: Chain, reports: readonly StoreReport[]): boolean {
   const { nodeset, durability, nextRules } = descriptor;

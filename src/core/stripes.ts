@@ -9,8 +9,9 @@ import type { LogletState } from './logletState.ts';
  * The arithmetic of striped loglets (protocol §12). In a loglet with N stripes, position p belongs to stripe
  * (p − start) mod N.
  *
- * Within one stripe, the positions of the other stripes are *placeholders*: empty entries that are never stored, and
- * never returned to a reader. They make each stripe a gapless sequence, so a tail means the same as in a native loglet.
+ * Within one stripe, the positions of the other stripes are *placeholders*: empty entries that are never
+ * stored, and never returned to a reader. They make each stripe a gapless sequence, so a tail means the same
+ * as in a native loglet.
  */
 export type Stripe = NonNullable<LogletState['stripe']>;
 
@@ -30,7 +31,10 @@ export function nextOwn(from: Position, start: Position, { index, count }: Strip
   return from + BigInt((index - stripeAt(from, start, count) + count) % count);
 }
 
-/** Narrows a span so that it starts and ends with a position of the stripe. The result is empty if it contains none. */
+/**
+ * Narrows a span so that it starts and ends with a position of the stripe. The result is empty if it contains
+ * none.
+ */
 export function ownPart(span: Span, start: Position, stripe: Stripe | undefined): Span[] {
   if (stripe === undefined) return [span];
   const from = nextOwn(span.from, start, stripe);
@@ -38,7 +42,10 @@ export function ownPart(span: Span, start: Position, stripe: Stripe | undefined)
   return from < to ? [{ from, to }] : [];
 }
 
-/** Narrows spans to the positions that a copy is meant to hold. Nothing is missing where it lacks only placeholders. */
+/**
+ * Narrows spans to the positions that a copy is meant to hold. Nothing is missing where it lacks only
+ * placeholders.
+ */
 export function ownSpans(spans: readonly Span[], { descriptor, stripe }: LogletState): Span[] {
   return spans.flatMap((span) => ownPart(span, descriptor.start, stripe));
 }
@@ -50,7 +57,10 @@ export function placeholder(position: Position): Entry {
   return { position, payload: NO_PAYLOAD, crc: NO_PAYLOAD_CRC };
 }
 
-/** Returns the number of stripes that have separate nodesets, or `undefined` if every member holds every position. */
+/**
+ * Returns the number of stripes that have separate nodesets, or `undefined` if every member holds every
+ * position.
+ */
 export function separateStripes(nodeset: readonly Member[]): number | undefined {
   if (nodeset[0]?.stripe === undefined) return undefined;
   return 1 + Math.max(...nodeset.map(({ stripe = 0 }) => stripe));

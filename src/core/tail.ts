@@ -15,8 +15,8 @@ import { replicaGroups } from './stripes.ts';
 import { inflect } from './text.ts';
 
 /**
- * The answer of a store about a loglet. The store is sealed, holds the descriptor, and has the storeId that the
- * descriptor names.
+ * The answer of a store about a loglet. The store is sealed, holds the descriptor, and has the storeId that
+ * the descriptor names.
  */
 export interface TailAnswer {
   readonly serverId: ServerId;
@@ -59,22 +59,29 @@ export type LogletShape = Pick<Descriptor, 'nodeset' | 'durability' | 'start'>;
 
 type TailInference =
   /**
-   * The unreachable stores alone contain a commit quorum, so they may have acknowledged entries that no responder knows
-   * of.
+   * The unreachable stores alone contain a commit quorum, so they may have acknowledged entries that no
+   * responder knows of.
    */
   | { readonly kind: 'unsealable'; readonly wouldSettle: readonly (readonly ServerId[])[] }
   | {
       readonly kind: 'tail';
       /** T: the first position that cannot have been acknowledged. Where the successor starts. */
       readonly tail: Position;
-      /** P: below it every position is on a commit quorum. [P, T) was stored and may have been acknowledged. */
+      /**
+       * P: below it every position is on a commit quorum. [P, T) was stored and may have been acknowledged.
+       */
       readonly committed: Position;
-      /** Whether the responders contain a commit quorum, so that a repair can make the tail durable on them alone. */
+      /**
+       * Whether the responders contain a commit quorum, so that a repair can make the tail durable on them
+       * alone.
+       */
       readonly repairable: boolean;
       readonly contradiction?: Contradiction;
     };
 
-/** A responder knows of a committed position at or above T, so some member has lost its entries in [from, to). */
+/**
+ * A responder knows of a committed position at or above T, so some member has lost its entries in [from, to).
+ */
 export interface Contradiction {
   readonly from: Position;
   readonly to: Position;
@@ -82,16 +89,16 @@ export interface Contradiction {
   /** The members that hold the whole range. */
   readonly heldBy: readonly ServerId[];
   /**
-   * A set of members that lack the range, chosen so that the tail would lie above the range if they were unreachable.
-   * Empty if there is no such set.
+   * A set of members that lack the range, chosen so that the tail would lie above the range if they were
+   * unreachable. Empty if there is no such set.
    */
   readonly lackedBy: readonly ServerId[];
 }
 
 /**
- * Infers the tail of a sealed loglet from the responders (protocol §4). It is pure: the same answers give the same
- * tail. T becomes the boundary only when a successor with start = T is installed, and is final only once that
- * successor, or a later one, is activated. Until then, other survivors may yield a different tail.
+ * Infers the tail of a sealed loglet from the responders (protocol §4). It is pure: the same answers give the
+ * same tail. T becomes the boundary only when a successor with start = T is installed, and is final only once
+ * that successor, or a later one, is activated. Until then, other survivors may yield a different tail.
  */
 export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]): TailInference {
   const system = quorumSystem(loglet.durability, loglet.nodeset);
@@ -117,9 +124,10 @@ export function inferTail(loglet: LogletShape, responders: readonly TailAnswer[]
 }
 
 /**
- * Raises the tail of each open copy to the lowest value that the copy can report once it is sealed. Open copies are
- * queried at different moments, so a committed entry may have reached a copy only after that copy answered. This is not
- * a contradiction. If a copy has really lost the entry, the loss shows once the copy is sealed and its tail is fixed.
+ * Raises the tail of each open copy to the lowest value that the copy can report once it is sealed. Open
+ * copies are queried at different moments, so a committed entry may have reached a copy only after that copy
+ * answered. This is not a contradiction. If a copy has really lost the entry, the loss shows once the copy is
+ * sealed and its tail is fixed.
  */
 export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
   const known = answers.map(({ knownCommitted }) => knownCommitted).reduce(largest, 0n);
@@ -130,9 +138,10 @@ export function foreseenAtSeal(answers: readonly TailAnswer[]): TailAnswer[] {
 }
 
 /**
- * P: the largest position such that a commit quorum of the responders *stored* everything below it. Every seal quorum
- * intersects that quorum, so every tail that can be inferred lies at or above P. Repaired entries do not count: if a
- * reader trusted a repair that lost a race, two different entries could be served at one position.
+ * P: the largest position such that a commit quorum of the responders *stored* everything below it. Every
+ * seal quorum intersects that quorum, so every tail that can be inferred lies at or above P. Repaired entries
+ * do not count: if a reader trusted a repair that lost a race, two different entries could be served at one
+ * position.
  */
 export function committedLowerBound(loglet: LogletShape, answers: readonly TailAnswer[]): Position {
   const system = quorumSystem(loglet.durability, loglet.nodeset);
@@ -147,12 +156,12 @@ export function committedLowerBound(loglet: LogletShape, answers: readonly TailA
 }
 
 /**
- * The tail to use when there is no seal quorum and the operator accepts loss: the largest local tail among the
- * responders. Any entry below it may have been acknowledged, so its position must not be assigned again.
+ * The tail to use when there is no seal quorum and the operator accepts loss: the largest local tail among
+ * the responders. Any entry below it may have been acknowledged, so its position must not be assigned again.
  *
- * With separate nodesets, a stripe whose responders are a seal quorum shows that nothing was acknowledged beyond its
- * own largest tail. A stripe whose survivors lag shows nothing: its missing entries below the end are lost, and the
- * entries of the other stripes are kept.
+ * With separate nodesets, a stripe whose responders are a seal quorum shows that nothing was acknowledged
+ * beyond its own largest tail. A stripe whose survivors lag shows nothing: its missing entries below the end
+ * are lost, and the entries of the other stripes are kept.
  */
 export function tailAcceptingLoss(
   { nodeset, durability, start }: LogletShape,
@@ -181,11 +190,11 @@ function withoutStripe({ serverId, location }: Voter): Voter {
 }
 
 /**
- * Returns the position at which a log continues after an accepted loss. Both planning and applying use this function.
- * `reached` is how far the surviving copies go.
+ * Returns the position at which a log continues after an accepted loss. Both planning and applying use this
+ * function. `reached` is how far the surviving copies go.
  *
- * The log never continues below a trim point or the end of a backup, because those positions were acknowledged. New
- * entries at those positions would count as trimmed, or would differ from the backup.
+ * The log never continues below a trim point or the end of a backup, because those positions were
+ * acknowledged. New entries at those positions would count as trimmed, or would differ from the backup.
  */
 export function endAfterLoss(reached: Position, ...acknowledged: readonly Position[]): Position {
   return acknowledged.reduce(largest, reached);
@@ -196,8 +205,9 @@ function findHolders(responders: readonly TailAnswer[], position: Position): Ser
 }
 
 /**
- * A close record is written once the successor is active, so its end is final. That end can lie above T if an operator
- * left the successor out and a copy has not been repaired yet. An end that no responder's copy reaches is ignored.
+ * A close record is written once the successor is active, so its end is final. That end can lie above T if an
+ * operator left the successor out and a copy has not been repaired yet. An end that no responder's copy
+ * reaches is ignored.
  */
 function closedEnd(loglet: LogletShape, responders: readonly TailAnswer[], tail: Position): Position {
   const reached = replicaGroups(loglet.nodeset).map((group) => largestTail(group, loglet.start, responders));
@@ -219,16 +229,16 @@ function knownAbove(
 }
 
 /**
- * Picks as few members as possible that would have to be unreachable for the range to count as committed. It prefers to
- * keep the members with the most entries, because an old copy of a disk holds the fewest.
+ * Picks as few members as possible that would have to be unreachable for the range to count as committed. It
+ * prefers to keep the members with the most entries, because an old copy of a disk holds the fewest.
  */
 function lackedBy(system: QuorumSystem, responders: readonly TailAnswer[], to: Position): ServerId[] {
   const short = responders
     .filter(({ localTail }) => localTail < to)
     .sort((a, b) => ascending(b.localTail, a.localTail))
     .map(({ serverId }) => serverId);
-  // The members that hold the range or may hold it. The range counts as committed as long as they contain a commit
-  // quorum.
+  // The members that hold the range or may hold it. The range counts as committed as long as they contain a
+  // commit quorum.
   const holders = new Set(system.members);
   for (const id of short) {
     holders.delete(id);
@@ -242,7 +252,16 @@ function lackedBy(system: QuorumSystem, responders: readonly TailAnswer[], to: P
 /** Describes the contradiction, and how to recover all the entries, in full sentences. */
 export function contradictionText({ from, to, said, heldBy, lackedBy }: Contradiction, of: string): string {
   if (lackedBy.length === 0)
-    return `${said} knows of acknowledged entries up to ${to} in ${of}, but the reachable servers hold entries only up to ${from}.`;
+    return (
+      `${said} knows of acknowledged entries up to ${to} in ${of}, ` +
+      `but the reachable servers hold entries only up to ${from}.`
+    );
   const isOne = lackedBy.length === 1;
-  return `${listed(lackedBy)} ${isOne ? 'lacks' : 'lack'} entries ${from} to ${to} of ${of}. They were acknowledged, and ${listed(heldBy)} ${inflect(heldBy.length, 'has', 'have')} them. A disk may have been restored from an older copy. Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: without ${isOne ? 'it' : 'them'} the log can continue without loss.`;
+  return (
+    `${listed(lackedBy)} ${isOne ? 'lacks' : 'lack'} entries ${from} to ${to} of ${of}. ` +
+    `They were acknowledged, and ${listed(heldBy)} ${inflect(heldBy.length, 'has', 'have')} them. ` +
+    'A disk may have been restored from an older copy. ' +
+    `Stop ${listed(lackedBy)}, and keep ${isOne ? 'its disk' : 'their disks'}: ` +
+    `without ${isOne ? 'it' : 'them'} the log can continue without loss.`
+  );
 }

@@ -20,7 +20,10 @@ export function momentText(at: number): string {
 /** A width that fits every terminal and is not rewrapped in a ticket. */
 const WIDTH = 80;
 
-/** Wraps words into lines of at most `width` columns after a label. Continuation lines align with the first word. */
+/**
+ * Wraps words into lines of at most `width` columns after a label. Continuation lines align with the first
+ * word.
+ */
 export function wrapped(
   words: readonly string[],
   {

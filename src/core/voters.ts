@@ -6,7 +6,10 @@ import { inflect } from './text.ts';
 
 type Member = MetaStoreHealth['members'][number];
 
-/** The members that count towards a majority. The configuration may also name learners, observers and removed members. */
+/**
+ * The members that count towards a majority. The configuration may also name learners, observers and removed
+ * members.
+ */
 export function listVoters(members: readonly Member[]): Member[] {
   return members.filter(({ isMember, isVoter }) => isMember !== false && isVoter !== false);
 }
@@ -22,7 +25,10 @@ function toleratedFailures(voters: number): number {
   return Math.max(0, Math.floor((voters - 1) / 2));
 }
 
-/** Explains how many members really vote, and how to give the others a vote. Returns `undefined` if all of them vote. */
+/**
+ * Explains how many members really vote, and how to give the others a vote. Returns `undefined` if all of
+ * them vote.
+ */
 export function describeNonVoters(
   store: Pick<MetaStoreHealth, 'members'> & { kind: string },
 ): string | undefined {
@@ -32,7 +38,9 @@ export function describeNonVoters(
   const voters = listVoters(members);
   const working = voters.filter(({ state }) => state === 'ok');
   const { nonVoter: role, promotionAdvice } = metaStoreTraits(kind);
-  const who = `${names(nonVoters)} ${inflect(nonVoters.length, `is ${role[0]}`, `are ${role[1]}`)} without a vote.`;
+  const who =
+    `${names(nonVoters)} ${inflect(nonVoters.length, `is ${role[0]}`, `are ${role[1]}`)} ` +
+    'without a vote.';
   const needed = Math.floor(voters.length / 2) + 1;
   const margin = working.length === needed ? ', so the next failure stops the MetaStore' : '';
   const count = `Only ${names(voters)} ${inflect(voters.length, 'votes', 'vote')}${margin}.`;
@@ -46,7 +54,10 @@ function describePromotion(learners: readonly Member[], working: readonly Member
   );
   const down = learners.filter(({ state }) => state !== 'ok');
   const first = down.length === 0 ? 'Run' : `Start ${names(down)}, and then run`;
-  return `A learner refuses the requests of clients. ${first} ${listed(commands)}. To keep a spare learner, remove it from the endpoints of every client instead.`;
+  return (
+    `A learner refuses the requests of clients. ${first} ${listed(commands)}. ` +
+    'To keep a spare learner, remove it from the endpoints of every client instead.'
+  );
 }
 
 function names(members: readonly Member[]): string {

@@ -47,7 +47,10 @@ export interface BackupDeps {
   readonly metaStore: MetaStore;
   readonly snapshots: Snapshots;
   readonly reporter: Reporter;
-  /** Used to recover versions that the MetaStore no longer has. Without the LogServers, those versions are gaps. */
+  /**
+   * Used to recover versions that the MetaStore no longer has. Without the LogServers, those versions are
+   * gaps.
+   */
   readonly logServers?: ReadonlyMap<ServerId, LogServer>;
 }
 
@@ -57,8 +60,8 @@ export function formatId({ logId, generation, version }: SnapshotRef): string {
 }
 
 /**
- * Resolves a snapshot reference from the user: a full id, `<log>:<version>` (in the highest generation that has that
- * version), or `<log>` alone (the newest). Throws `E_UNKNOWN_LOG` if there is no such snapshot.
+ * Resolves a snapshot reference from the user: a full id, `<log>:<version>` (in the highest generation that
+ * has that version), or `<log>` alone (the newest). Throws `E_UNKNOWN_LOG` if there is no such snapshot.
  */
 export async function findSnapshot({ snapshots }: BackupDeps, text: string): Promise<SnapshotRef> {
   const parts = /^([^:]+)(?::(?:(\d{1,15})-([0-9A-Z]{26}):)?(\d{1,15}))?$/.exec(text) ?? [];
@@ -86,9 +89,9 @@ const LOGS_AT_A_TIME = 24;
 const REQUESTS_AT_A_TIME = 48;
 
 /**
- * Runs `work` for several logs at a time, and returns the results in order. Without `logs`, it covers every log in the
- * repository, and `work` also receives the log's documents as they were listed. `work` receives dependencies that limit
- * the total number of concurrent requests.
+ * Runs `work` for several logs at a time, and returns the results in order. Without `logs`, it covers every
+ * log in the repository, and `work` also receives the log's documents as they were listed. `work` receives
+ * dependencies that limit the total number of concurrent requests.
  */
 export async function mapLogs<R>(
   deps: BackupDeps,

@@ -51,9 +51,9 @@ function repositories({ repository }: Config): Asked[] {
 }
 
 /**
- * Measures how far a server's clock is ahead of ours. It compares the response's `Date` header, which is accurate to a
- * second, with the midpoint of the request. The server's certificate is not verified, because nothing secret is sent
- * and a wrong clock could make every certificate invalid.
+ * Measures how far a server's clock is ahead of ours. It compares the response's `Date` header, which is
+ * accurate to a second, with the midpoint of the request. The server's certificate is not verified, because
+ * nothing secret is sent and a wrong clock could make every certificate invalid.
  */
 async function measureSkew(
   { url, certificates = {} }: Asked,

@@ -16,7 +16,9 @@ export interface Connection {
   readonly config: Config;
   readonly cluster: Cluster;
   readonly prompter: Prompter;
-  /** The chains that this machine's clients last read. They let appends continue while the MetaStore is down. */
+  /**
+   * The chains that this machine's clients last read. They let appends continue while the MetaStore is down.
+   */
   readonly chainCache: ChainCache;
 }
 

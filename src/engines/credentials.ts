@@ -11,7 +11,8 @@ import { filesNow } from '../system/files.ts';
 import { isOverheard } from '../system/network.ts';
 
 /**
- * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is unreadable.
+ * Reads a token, password, certificate or key from a file. `hint` tells the user how to proceed if it is
+ * unreadable.
  */
 export function readCredential(file: string, what: string, hint?: string): string {
   try {
@@ -36,8 +37,8 @@ export function credentialsIn({ tokenFile, caFile, certFile, keyFile }: Credenti
 }
 
 /**
- * Returns a function that gives the credentials currently in the files, because a long-running follower outlives its
- * certificates.
+ * Returns a function that gives the credentials currently in the files, because a long-running follower
+ * outlives its certificates.
  */
 export function credentialsNow(
   files: CredentialFiles,
@@ -73,7 +74,9 @@ export function etcdOptions(etcd: EtcdConfig, context: Context): EtcdMetaStoreOp
   const open = passwordFile === undefined ? undefined : endpoints.find(isOverheard);
   if (open !== undefined)
     throw new DrError('E_CONFIG', {
-      message: `Refusing to send a password to ${open} without TLS, because others on the network could read it. Nothing was sent.`,
+      message:
+        `Refusing to send a password to ${open} without TLS, because others on the network could read it. ` +
+        'Nothing was sent.',
       hint: 'Use the https addresses of etcd.',
     });
   const login = readLogin(etcd);

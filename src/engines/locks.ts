@@ -6,7 +6,10 @@ import type { AnyConnection } from './connection.ts';
 import { takeSet } from './restate/backup/registerSets.ts';
 import { configPrefix } from './restate/backup/savedConfig.ts';
 
-/** Extends the locks of all objects that the cluster's newest backup needs. Without Object Lock, it does nothing. */
+/**
+ * Extends the locks of all objects that the cluster's newest backup needs. Without Object Lock, it does
+ * nothing.
+ */
 export async function extendLocks(connection: AnyConnection, scope: LockScope = {}): Promise<void> {
   if (connection.config.repository?.retention === undefined) return;
   if (connection.engine === 'native') return await lockNewestBackup(dataDeps(connection).archive);

@@ -10,7 +10,9 @@ export function originOf(error: PortError): Part | undefined {
   return origins.get(error);
 }
 
-/** Wraps a port so that its errors are attributed to `part`. This lets main report which part did not answer. */
+/**
+ * Wraps a port so that its errors are attributed to `part`. This lets main report which part did not answer.
+ */
 export function from<T extends object>(part: Part, port: T): T {
   return new Proxy(port, {
     get: (target, key) => {

@@ -14,7 +14,9 @@ export function openPoints(connection: AnyConnection): RestorePoints {
   return new RestorePoints(repository);
 }
 
-/** The `clusterKey` of this cluster's restore points; `undefined` if the configuration does not specify it. */
+/**
+ * The `clusterKey` of this cluster's restore points; `undefined` if the configuration does not specify it.
+ */
 export function ownClusterKey({ config: { cluster } }: AnyConnection): string | undefined {
   return 'id' in cluster ? cluster.id : cluster.fingerprint?.toString();
 }
@@ -23,7 +25,9 @@ export function ownClusterKey({ config: { cluster } }: AnyConnection): string | 
 export function requireNative(point: RestorePoint): NativePoint {
   if (point.engine === 'native') return point;
   throw refusal('E_WRONG_CLUSTER', {
-    message: `Restore point ${point.id} belongs to the Restate cluster ${point.cluster.name}, but the configuration describes a native cluster.`,
+    message:
+      `Restore point ${point.id} belongs to the Restate cluster ${point.cluster.name}, ` +
+      'but the configuration describes a native cluster.',
   });
 }
 
@@ -44,13 +48,15 @@ export async function restatePoint(connection: RestateConnection, wanted: string
   if (point.engine === 'restate')
     return { point, repository: points.repository.url, ...(partitionSnapshots && { partitionSnapshots }) };
   throw refusal('E_WRONG_CLUSTER', {
-    message: `Restore point ${point.id} belongs to the native cluster ${point.cluster.name}, but the configuration describes a Restate cluster.`,
+    message:
+      `Restore point ${point.id} belongs to the native cluster ${point.cluster.name}, ` +
+      'but the configuration describes a Restate cluster.',
   });
 }
 
 /**
- * Returns, for each log, the first position that any restore point needs. Returns `undefined` if a point is damaged,
- * because its needs are then unknown.
+ * Returns, for each log, the first position that any restore point needs. Returns `undefined` if a point is
+ * damaged, because its needs are then unknown.
  */
 export async function neededByPoints({
   repository,

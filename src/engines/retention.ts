@@ -20,7 +20,10 @@ import { publishOrigins } from './restate/restore/unlisted.ts';
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const DEFAULTS = { keepPoints: 100, keepPointsForMs: DAY_MS } as const;
-/** How late a follower with the default retention may delete a backup: one interval between bases, and a restart. */
+/**
+ * How late a follower with the default retention may delete a backup: one interval between bases, and a
+ * restart.
+ */
 const LATE_MS = 2 * HOUR_MS;
 
 export type FollowerPolicy = Pick<RetentionPolicy, 'keepPoints' | 'keepPointsForMs'>;
@@ -48,8 +51,8 @@ interface RetentionDeps {
 }
 
 /**
- * Decides how long a follower keeps backups. The retention is stored in the repository, so a follower that is started
- * without options continues with the retention of the one before it.
+ * Decides how long a follower keeps backups. The retention is stored in the repository, so a follower that is
+ * started without options continues with the retention of the one before it.
  */
 export class FollowerRetention {
   readonly #deps: RetentionDeps;
@@ -89,7 +92,8 @@ export class FollowerRetention {
     const stored = await readRetention(repository, owners);
     const known = this.#known.get(cluster);
     const asked = known === undefined ? this.#options : {};
-    // Only the first call chooses defaults. Later calls store the policy again if its object was lost or damaged.
+    // Only the first call chooses defaults. Later calls store the policy again if its object was lost or
+    // damaged.
     const fallback =
       known ??
       (stored.damage === undefined
@@ -106,8 +110,8 @@ export class FollowerRetention {
   }
 
   /**
-   * Earlier releases did not store their retention. If the repository holds more than a default would have kept, the
-   * retention was longer, and that default is left out.
+   * Earlier releases did not store their retention. If the repository holds more than a default would have
+   * kept, the retention was longer, and that default is left out.
    */
   async #findSafeDefaults(clusters: readonly string[], given: FollowerPolicy): Promise<FollowerPolicy> {
     const { repository, clock, lockedDays, pointsEveryMs = 0 } = this.#deps;
@@ -146,11 +150,13 @@ export class FollowerRetention {
     );
     if (missing.length > 0)
       reporter.warn(
-        `The retention of the existing backups is unknown, and the default could delete some of them, so they are kept. Start the follower once with ${missing.join(' and ')} to store a retention.`,
+        'The retention of the existing backups is unknown, and the default could delete some of them, ' +
+          `so they are kept. Start the follower once with ${missing.join(' and ')} to store a retention.`,
       );
     else if (isShorter)
       reporter.warn(
-        `The stored retention was shortened from ${describeRetention(before)} to ${describeRetention(after)}.`,
+        `The stored retention was shortened from ${describeRetention(before)} to ` +
+          `${describeRetention(after)}.`,
       );
     else reporter.note(`The stored retention is ${describeRetention(after)}.`);
   }

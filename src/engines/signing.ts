@@ -31,14 +31,19 @@ export async function decryptedRepository(
 ): Promise<Repository> {
   const tell = (problem: string) =>
     reporter?.warn(
-      `Cannot read an object in ${repository.url}: ${problem}. Copy \`recipients\`, \`identity\` and the identity file from a machine that can read it. \`vlog-dr backups verify\` shows which objects are readable. If no copy of the identity is left, see "A key was lost" in docs/operations/backup.md.`,
+      `Cannot read an object in ${repository.url}: ${problem}. Copy \`recipients\`, \`identity\` and the ` +
+        'identity file from a machine that can read it. `vlog-dr backups verify` shows which objects are ' +
+        'readable. If no copy of the identity is left, see "A key was lost" in docs/operations/backup.md.',
     );
   if (recipients === undefined && identity === undefined)
     return new EncryptedRepository(repository, undefined, tell);
   if (identity === undefined || (recipients === undefined && file !== undefined))
     throw badCredential(
-      `The configuration sets only \`repository.keys.${identity === undefined ? 'recipients' : 'identity'}\`, but a machine that writes to an encrypted repository must also be able to read it.`,
-      'Copy both `recipients` and `identity` from another machine. `vlog-dr keys create --encryption` creates them for a new repository.',
+      'The configuration sets only ' +
+        `\`repository.keys.${identity === undefined ? 'recipients' : 'identity'}\`, ` +
+        'but a machine that writes to an encrypted repository must also be able to read it.',
+      'Copy both `recipients` and `identity` from another machine. ' +
+        '`vlog-dr keys create --encryption` creates them for a new repository.',
     );
   const { ageKeys, identitiesIn, isRecipient } = await import('../repository/signed/age.ts');
   const mistyped = recipients?.find((one) => !isRecipient(one));
@@ -48,8 +53,11 @@ export async function decryptedRepository(
     throw badCredential(`${identity} does not contain an age identity (\`AGE-SECRET-KEY-1…\`).`);
   if (recipients !== undefined && !identities.some(({ recipient }) => recipients.includes(recipient)))
     throw badCredential(
-      `The identity in ${identity} belongs to recipient ${identities.map((one) => one.recipient).join(', ')}, which is not in \`repository.keys.recipients\`. This machine would be unable to read its own backups.`,
-      'Add the recipient to `recipients` on every machine, or use the identity file of a recipient that is already listed.',
+      `The identity in ${identity} belongs to recipient ` +
+        `${identities.map((one) => one.recipient).join(', ')}, which is not in ` +
+        '`repository.keys.recipients`. This machine would be unable to read its own backups.',
+      'Add the recipient to `recipients` on every machine, ' +
+        'or use the identity file of a recipient that is already listed.',
     );
   return new EncryptedRepository(repository, ageKeys(recipients ?? [], identities), tell);
 }
@@ -60,8 +68,10 @@ export async function readKeys({ trusted, file }: KeysConfig): Promise<Repositor
   const own = await readPrivateKey(file);
   if (keys.some(({ text }) => text === own.text)) return { trusted: keys, own };
   throw badCredential(
-    `The key in ${file} is ${own.text}, which is not in \`repository.keys.trusted\`. Backups written by this machine would not be trusted.`,
-    'Add the key to `repository.keys.trusted` on every machine, or use the file of a key that is already listed.',
+    `The key in ${file} is ${own.text}, which is not in \`repository.keys.trusted\`. ` +
+      'Backups written by this machine would not be trusted.',
+    'Add the key to `repository.keys.trusted` on every machine, ' +
+      'or use the file of a key that is already listed.',
   );
 }
 
@@ -80,20 +90,22 @@ export async function readPrivateKey(file: string): Promise<PrivateKey> {
 
 /** The hint for a missing key. A recovery must be possible without the key. */
 const LOST =
-  'Restore the file from a copy. If there is no copy, see "A key was lost" in docs/operations/backup.md. Recovery from the servers works without the repository.';
+  'Restore the file from a copy. If there is no copy, see "A key was lost" in docs/operations/backup.md. ' +
+  'Recovery from the servers works without the repository.';
 
 async function readSecret(file: string, what: string): Promise<string> {
   const text = readCredential(file, what, LOST);
   if (isPrivate(await stat(file))) return text;
   throw badCredential(
     `Other users of this machine can read the ${what} ${file}.`,
-    `Run \`chmod 600 ${file}\`. If the file may have been read already, see "A key was stolen" in docs/operations/backup.md.`,
+    `Run \`chmod 600 ${file}\`. If the file may have been read already, ` +
+      'see "A key was stolen" in docs/operations/backup.md.',
   );
 }
 
 /**
- * A file that root owns may also be readable by its group. That is how root gives a key to a service: Kubernetes does it
- * with `fsGroup`, and systemd with `LoadCredential`.
+ * A file that root owns may also be readable by its group. That is how root gives a key to a service:
+ * Kubernetes does it with `fsGroup`, and systemd with `LoadCredential`.
  */
 export function isPrivate({ mode, uid }: { readonly mode: number; readonly uid: number }): boolean {
   return (mode & (uid === 0 ? 0o037 : 0o077)) === 0;

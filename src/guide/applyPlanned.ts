@@ -48,11 +48,11 @@ export async function resumeEarlierRun(context: Context, step: RunStep, item: st
  *   1. Make the plan, save it in a file, and record its id in the journal.
  *   2. If it needs consents that the playbook may offer, ask for each one and plan again with those flags.
  *   3. Apply the file, which shows the plan and asks for the usual confirmation.
- *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a decision about
- *      them.
+ *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a
+ *      decision about them.
  *
- * If the process is killed before step 3, nothing has changed and the command is planned again. If it is killed during
- * step 3, the run of that plan is found and resumed.
+ * If the process is killed before step 3, nothing has changed and the command is planned again. If it is
+ * killed during step 3, the run of that plan is found and resumed.
  */
 export async function applyPlanned(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { runner, progress, options } = context;
@@ -125,15 +125,16 @@ export function assertSucceeded(step: RunStep, { exit, text }: Outcome): void {
 }
 
 /**
- * The flags, with their values, that a plan requires but was not given. Empty if no flag can make the plan acceptable.
+ * The flags, with their values, that a plan requires but was not given. Empty if no flag can make the plan
+ * acceptable.
  */
 function missingConsents(plan: AnyPlan): ConsentFlag[] {
   switch (plan.kind) {
     case 'rebuild-metastore': {
       const refused = plan.logs.filter((log) => log.decision === 'refuse' && log.verdict !== 'contradiction');
       const needs = refused.flatMap((log) => log.needs);
-      // The plan can be applied without this flag, but a log whose repository is missing needs it. Only a playbook
-      // about lost repositories offers the flag.
+      // The plan can be applied without this flag, but a log whose repository is missing needs it. Only a
+      // playbook about lost repositories offers the flag.
       const isStranded = plan.logs.some((log) => log.repositoryMissing !== undefined);
       if (isStranded) needs.push(encodeConsent({ kind: 'repository-destroyed' }));
       return missingFlags({ needs: [...new Set(needs)], given: listGiven(readConsent(plan)) });

@@ -4,7 +4,10 @@ import { ask } from './ask.ts';
 import type { Context, Planned, Work } from './context.ts';
 import type { RunStep } from './format.ts';
 
-/** In a run with `--two-person`, asks for the second person's code. An approval given before an interruption still counts. */
+/**
+ * In a run with `--two-person`, asks for the second person's code. An approval given before an interruption
+ * still counts.
+ */
 export async function requireApproval(
   context: Context,
   step: RunStep,
@@ -29,8 +32,8 @@ export async function requireApproval(
 }
 
 /**
- * A code fits only one plan, so a run that was interrupted while it waited for the code continues with the same plan.
- * Applying that plan still checks whether it holds.
+ * A code fits only one plan, so a run that was interrupted while it waited for the code continues with the
+ * same plan. Applying that plan still checks whether it holds.
  */
 export async function findPlanUnderApproval(
   { runner, progress, options }: Context,
@@ -49,8 +52,8 @@ export async function findPlanUnderApproval(
 const LETTERS = '23456789ABCDEFGHJKMNPQRSTVWXYZ';
 
 /**
- * The code with which a second person approves a plan (`--two-person`). It is no secret and does not identify that
- * person: it only shows that it was computed from this exact plan.
+ * The code with which a second person approves a plan (`--two-person`). It is no secret and does not identify
+ * that person: it only shows that it was computed from this exact plan.
  */
 export function approvalCode(planId: string): string {
   const digest = createHash('sha256').update(`vlog-dr approval ${planId}`).digest();

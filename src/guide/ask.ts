@@ -19,7 +19,10 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly item?: string;
   /** Set if messages must not reveal the expected word. They show this description instead. */
   readonly secret?: string;
-  /** Set if the answer may be a relative time. It is recorded as an absolute one, so that a resumed run keeps it. */
+  /**
+   * Set if the answer may be a relative time. It is recorded as an absolute one, so that a resumed run keeps
+   * it.
+   */
   readonly isMoment?: boolean;
 }
 
@@ -44,8 +47,12 @@ export async function answerTo(context: Context, question: Question): Promise<Pi
   if (runner.prompter.interactive) return { value: await askPerson(context, question), by: 'person' };
   if (!options.dryRun || question.initial === undefined)
     throw new DrError('E_NO_INPUT', {
-      message: `"${question.message}" cannot be asked, because there is no terminal, or \`--no-input\` or CI is set. Nothing was changed by this step.`,
-      hint: `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}${question.question === 'apply' ? ', or give --yes' : ''}.`,
+      message:
+        `"${question.message}" cannot be asked, because there is no terminal, ` +
+        'or `--no-input` or CI is set. Nothing was changed by this step.',
+      hint:
+        `Give \`--answers FILE\`, and set \`${key}\` in it to ${takes(question)}` +
+        `${question.question === 'apply' ? ', or give --yes' : ''}.`,
       context: { flag: '--answers', key },
     });
   runner.say(wouldBeAskedText(question.message, question.choices, question.initial));
@@ -63,8 +70,8 @@ async function askPerson({ runner, progress }: Context, question: Question): Pro
 }
 
 /**
- * An answers file may have been written for another situation, so an answer is accepted only if it would be offered
- * now.
+ * An answers file may have been written for another situation, so an answer is accepted only if it would be
+ * offered now.
  */
 function accepted(question: Question, value: AnswerValue): AnswerValue {
   const { kind, choices, word } = question;
@@ -73,7 +80,9 @@ function accepted(question: Question, value: AnswerValue): AnswerValue {
   const offered = kind === 'typed' ? [word ?? ''] : choices?.map((choice) => choice.value);
   if (given.length > 0 && given.every((one) => offered?.includes(one) !== false)) return value;
   throw new DrError(kind === 'typed' ? 'E_CONSENT_MISSING' : 'E_USAGE', {
-    message: `The answers give ${JSON.stringify(value)} for \`${key}\`, which takes ${takes(question)}. Nothing was changed by this step.`,
+    message:
+      `The answers give ${JSON.stringify(value)} for \`${key}\`, which takes ${takes(question)}. ` +
+      'Nothing was changed by this step.',
     hint: 'Correct the answers, or run the playbook in a terminal.',
     context: { key },
   });
@@ -85,7 +94,10 @@ function takes({ kind, choices, word, secret }: Question): string {
   return choices.length === 0 ? 'nothing now' : choices.map((choice) => choice.value).join(' or ');
 }
 
-/** The key of an answer in an answers file: `rebuild`, `rebuild.apply`, `rebuild.accept-loss.1`, `retire.s1.destroyed`. */
+/**
+ * The key of an answer in an answers file: `rebuild`, `rebuild.apply`, `rebuild.accept-loss.1`,
+ * `retire.s1.destroyed`.
+ */
 export function answerKey({ step, item, question }: Pick<Question, 'step' | 'item' | 'question'>): string {
   const { kind, subject } = isConsentFlag(question)
     ? decodeConsent(question)
@@ -100,8 +112,8 @@ export function answersOf({ id }: Playbook, events: readonly PlaybookEvent[]) {
 }
 
 /**
- * Asks a decision step's question, unless it was answered before a crash. If the chosen option ends the playbook,
- * returns the option's `stop` text.
+ * Asks a decision step's question, unless it was answered before a crash. If the chosen option ends the
+ * playbook, returns the option's `stop` text.
  */
 export async function decide(context: Context, step: DecideStep): Promise<string | undefined> {
   const value = context.progress.answers.get(step.id) ?? (await chosen(context, step));
@@ -130,7 +142,8 @@ async function chosen(context: Context, step: DecideStep): Promise<AnswerValue> 
 }
 
 /**
- * Asks for a value from this cluster, such as a log or a server. The question is skipped if there is only one choice.
+ * Asks for a value from this cluster, such as a log or a server. The question is skipped if there is only one
+ * choice.
  */
 export async function askFor(context: Context, step: AskStep): Promise<void> {
   if (context.progress.answers.has(step.id)) return;

@@ -34,8 +34,8 @@ function urgency(playbook: Playbook, assessment: Assessment): number {
 }
 
 /**
- * Whether `first` addresses a current finding that is worse than every finding that `other` is meant for. For example,
- * an unfinished run for a damaged disk must wait while the MetaStore is lost.
+ * Whether `first` addresses a current finding that is worse than every finding that `other` is meant for. For
+ * example, an unfinished run for a damaged disk must wait while the MetaStore is lost.
  */
 export function comesBefore(first: Playbook, other: Playbook, assessment: Assessment): boolean {
   const now = worstRank(reasonsFor(first, assessment).map(({ code }) => code));

@@ -41,8 +41,8 @@ const PAUSE_MS = 2_000;
 const LOOK_HOLDS_MS = 60_000;
 
 /**
- * Lets the playbook engine run the tool's commands, through the same parser, plan flow and consents as the command
- * line.
+ * Lets the playbook engine run the tool's commands, through the same parser, plan flow and consents as the
+ * command line.
  */
 export function createRunner(app: App, options: Options, onResult?: (document: object) => void): CliRunner {
   const chosen = CHOOSING.flatMap((name) => {
@@ -62,8 +62,8 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
     const inner = await app.within(invocationOf(['assess']).values, {});
     return await inner.app.connectAny().then(use).finally(inner.cleanUp);
   };
-  // The last assessment is cached until an action runs or a minute passes, because assessing a thousand logs takes
-  // seconds.
+  // The last assessment is cached until an action runs or a minute passes, because assessing a thousand logs
+  // takes seconds.
   let seen: { readonly at: number; readonly assessment: Promise<Assessment> } | undefined;
   const anew = <T>(work: () => Promise<T>): Promise<T> => {
     seen = undefined;
@@ -133,7 +133,8 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       const { stateDir } = await app.anyConfig();
       await app.proveWritable(`${stateDir}/plans`);
       const file = `${stateDir}/plans/${app.random.ulid()}.json`;
-      // Suppress the command's note, because the engine prints the plan's location and the command that applies it.
+      // Suppress the command's note, because the engine prints the plan's location and the command that
+      // applies it.
       const reporter = { ...pages.reporter, note: () => {} };
       const { text } = await runCommand([...command, '--plan-out', file], { reporter });
       return { plan: decodePlanFile(file, await app.readText(file)).plan, file, text };

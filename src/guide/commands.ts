@@ -79,7 +79,10 @@ export const playbookListCommand: Command<App, 'playbook list'> = async (app, _,
   return EXIT.done;
 };
 
-/** `playbook report ID`: prints the questions and answers, the commands and their output, and the remaining work. */
+/**
+ * `playbook report ID`: prints the questions and answers, the commands and their output, and the remaining
+ * work.
+ */
 export const playbookReportCommand: Command<App> = async (app, [runId = '']) => {
   const store = app.playbookRuns(await app.anyConfig());
   const { head, records, summary, planJson } = await store.show(runId);
@@ -98,7 +101,9 @@ export const playbookResumeCommand: Command<App, 'playbook resume'> = async (app
   return continuePlaybook(app, options, { runner: createRunner(app, options), playbooks, runId });
 };
 
-/** `playbook run ID`: runs a playbook step by step. Refuses if the playbook does not fit the cluster's state. */
+/**
+ * `playbook run ID`: runs a playbook step by step. Refuses if the playbook does not fit the cluster's state.
+ */
 export const playbookRunCommand: Command<App, 'playbook run'> = async (app, [id = ''], options) => {
   const known = await loadPlaybooks(app, options);
   const { playbook } = findPlaybook(known, id);

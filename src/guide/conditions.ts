@@ -5,7 +5,8 @@ import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
 
 /**
- * The input against which conditions are evaluated: one assessment, the answers so far, and the files on this machine.
+ * The input against which conditions are evaluated: one assessment, the answers so far, and the files on this
+ * machine.
  */
 export interface ConditionInput {
   readonly assessment: Assessment;
@@ -16,16 +17,16 @@ export interface ConditionInput {
 
 export interface FoundFile {
   /**
-   * An absolute path, because the operator may create the file from another directory than the one where the playbook
-   * started.
+   * An absolute path, because the operator may create the file from another directory than the one where the
+   * playbook started.
    */
   readonly path: string;
   readonly exists: boolean;
 }
 
 /**
- * Returns the reasons why a condition does not hold, as full sentences; empty if it holds. Pure. A condition that fails
- * always gives a reason, so that every refusal can be explained.
+ * Returns the reasons why a condition does not hold, as full sentences; empty if it holds. Pure. A condition
+ * that fails always gives a reason, so that every refusal can be explained.
  */
 export function unmet({ any: alternatives = [], not, ...atoms }: Condition, input: ConditionInput): string[] {
   const isOneSo = alternatives.some((one) => holds(one, input));
@@ -40,7 +41,10 @@ export function holds(condition: Condition, input: ConditionInput): boolean {
   return unmet(condition, input).length === 0;
 }
 
-/** Explains why a `not` condition fails. Only findings have details; for other conditions, the keys are listed. */
+/**
+ * Explains why a `not` condition fails. Only findings have details; for other conditions, the keys are
+ * listed.
+ */
 function describeUnmet({ finding, ...rest }: Condition, { assessment }: ConditionInput): string {
   const found = assessment.findings.find((one) => finding?.includes(one.code));
   if (found !== undefined) return `${found.code}: ${found.message}`;
@@ -49,7 +53,10 @@ function describeUnmet({ finding, ...rest }: Condition, { assessment }: Conditio
 
 type Atoms = Omit<Condition, 'any' | 'not'>;
 
-/** One check for each key. A check returns sentences that describe the actual state, or none if the condition holds. */
+/**
+ * One check for each key. A check returns sentences that describe the actual state, or none if the condition
+ * holds.
+ */
 const CHECKS: {
   readonly [Key in keyof Atoms]-?: (
     wanted: NonNullable<Atoms[Key]>,
@@ -62,8 +69,8 @@ const CHECKS: {
       `There is no finding ${codes.join(' or ')}.`,
     ),
 
-  // All registers of a Restate cluster are backed up together, so a backup may exist even if the list of logs is
-  // unknown.
+  // All registers of a Restate cluster are backed up together, so a backup may exist even if the list of logs
+  // is unknown.
   backup: (wanted, { assessment: { backup, logs } }) =>
     asWanted(
       wanted === 'some',
@@ -212,7 +219,8 @@ function asWanted(wanted: boolean, isSo: boolean, so: string, notSo: string): st
 }
 
 /**
- * The zones (from `region/zone/rack`) whose servers are all unreachable, provided that some other zone is reachable.
+ * The zones (from `region/zone/rack`) whose servers are all unreachable, provided that some other zone is
+ * reachable.
  */
 function lostZones({ logServers }: Assessment): string[] {
   const inService = logServers.filter(({ state, kind }) => state !== 'retired' && kind === undefined);
@@ -250,8 +258,8 @@ export function filled(text: string, answers: ReadonlyMap<string, AnswerValue>):
 export const ADDRESS_NAMES = ['metastore-host', 'metastore-port'] as const;
 
 /**
- * The host and port at which clients look for the MetaStore. An instruction tells the operator to start a new one
- * there.
+ * The host and port at which clients look for the MetaStore. An instruction tells the operator to start a new
+ * one there.
  */
 export function addressIn({ metaStore }: Assessment): ReadonlyMap<string, AnswerValue> {
   const endpoint = metaStore.members[0]?.endpoint ?? '';

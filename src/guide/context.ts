@@ -42,7 +42,10 @@ export class Navigation extends Error {
   }
 }
 
-/** Collects the input for these conditions: the current assessment, the answers so far and the files that they name. */
+/**
+ * Collects the input for these conditions: the current assessment, the answers so far and the files that they
+ * name.
+ */
 export async function gatherInput(
   { runner, progress }: Context,
   ...conditions: readonly (Condition | undefined)[]
@@ -80,8 +83,8 @@ export interface Planned {
 export type Confirm = (question: { message: string; word: string }) => Promise<boolean>;
 
 /**
- * The engine acts only through the tool's own commands, so a playbook can do exactly what an operator can do on the
- * command line, with the same consents. A command is the list of words that follow `vlog-dr`.
+ * The engine acts only through the tool's own commands, so a playbook can do exactly what an operator can do
+ * on the command line, with the same consents. A command is the list of words that follow `vlog-dr`.
  */
 export interface Runner {
   readonly prompter: Prompter;

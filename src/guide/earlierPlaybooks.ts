@@ -15,8 +15,8 @@ const RENAMED_FINDINGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * A hidden flag that makes `seal` and `reconfigure` ask for `--lost`, as they did in earlier releases. A playbook step
- * that offers the `--lost` consent relies on this.
+ * A hidden flag that makes `seal` and `reconfigure` ask for `--lost`, as they did in earlier releases. A
+ * playbook step that offers the `--lost` consent relies on this.
  */
 export const OFFER_LOST = '--offer-lost';
 
@@ -25,11 +25,14 @@ interface PlaybookParts {
   readonly steps: readonly object[];
 }
 
-/** Takes a playbook that has passed its schema. A playbook for the current release is returned with the same content. */
+/**
+ * Takes a playbook that has passed its schema. A playbook for the current release is returned with the same
+ * content.
+ */
 export function upgradePlaybook<Playbook extends PlaybookParts>(playbook: Playbook): Playbook {
   const renamed = mapFindings(playbook, (code) => [RENAMED_FINDINGS[code] ?? code]);
-  // Earlier releases reported a sealed Restate log as LOG_NOT_WRITABLE. A playbook is assumed to expect that only if it
-  // also uses a finding code that has been renamed.
+  // Earlier releases reported a sealed Restate log as LOG_NOT_WRITABLE. A playbook is assumed to expect that
+  // only if it also uses a finding code that has been renamed.
   const expectsOneCode =
     JSON.stringify(renamed) !== JSON.stringify(playbook) && !playbook.drivers.includes('native');
   const upgraded = expectsOneCode

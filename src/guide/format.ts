@@ -3,8 +3,9 @@ import type { Frozen } from '../core/codec/common.ts';
 import type { Risk } from '../core/consent.ts';
 
 /**
- * The playbook format, version 1: one YAML file for one kind of disaster. It is documented in docs/playbooks.md.
- * Unknown keys are rejected, so that a misspelt `needs` cannot silently remove a step's precondition.
+ * The playbook format, version 1: one YAML file for one kind of disaster. It is documented in
+ * docs/playbooks.md. Unknown keys are rejected, so that a misspelt `needs` cannot silently remove a step's
+ * precondition.
  */
 const slug = z
   .string()
@@ -88,7 +89,10 @@ const conditionSchema: z.ZodType<Condition> = z.lazy(() =>
     .refine((condition) => Object.keys(condition).length > 0, 'at least one of its keys'),
 );
 
-/** Repeats a step for each log or server that a finding or an answer names, or for all of them if neither is given. */
+/**
+ * Repeats a step for each log or server that a finding or an answer names, or for all of them if neither is
+ * given.
+ */
 const eachSchema = z.strictObject({
   of: z.enum(['log', 'server']),
   finding: oneOrMore(findingCode).optional(),
@@ -97,7 +101,10 @@ const eachSchema = z.strictObject({
 
 const stepHead = {
   id: slug,
-  /** The phases of NIST SP 800-34: detect and contain the failure, restore the service, return to normal operation. */
+  /**
+   * The phases of NIST SP 800-34: detect and contain the failure, restore the service, return to normal
+   * operation.
+   */
   phase: z.enum(['activation', 'recovery', 'reconstitution']),
   title: line,
   /** Why the step is needed now, and what it means for the data. */
@@ -106,7 +113,9 @@ const stepHead = {
   when: conditionSchema.optional(),
 };
 
-/** The flags with which the operator accepts a risk. A playbook can offer them, but never pass them by itself. */
+/**
+ * The flags with which the operator accepts a risk. A playbook can offer them, but never pass them by itself.
+ */
 export const CONSENT_FLAGS = [
   'accept-loss',
   'accept-unproven',
@@ -123,7 +132,10 @@ export const CONSENT_FLAGS = [
 const runStepSchema = z.strictObject({
   do: z.literal('run'),
   ...stepHead,
-  /** A command line without `vlog-dr`, and without `--apply` if it makes a plan: `rebuild-metastore --from-loglets`. */
+  /**
+   * A command line without `vlog-dr`, and without `--apply` if it makes a plan:
+   * `rebuild-metastore --from-loglets`.
+   */
   command: line,
   each: eachSchema.optional(),
   /** The plan is only shown, and never applied. */
@@ -178,7 +190,10 @@ const askStepSchema = z.strictObject({
   question: line,
   /** `servers` and `sides` take several values. `sides` offers the sides of every forked log. */
   of: z.enum(['log', 'server', 'servers', 'sides', 'path', 'text', 'moment']),
-  /** Limits the choices to those that a finding concerns, or that are in a given state. By default, all are offered. */
+  /**
+   * Limits the choices to those that a finding concerns, or that are in a given state. By default, all are
+   * offered.
+   */
   from: z
     .strictObject({
       finding: oneOrMore(findingCode).optional(),
@@ -210,7 +225,9 @@ export const playbookSchema = z.strictObject({
     .array(z.discriminatedUnion('do', [runStepSchema, manualStepSchema, decideStepSchema, askStepSchema]))
     .min(1)
     .max(64),
-  /** Follow-up tasks for the next days. A task with `when` is shown only if the condition holds at the end. */
+  /**
+   * Follow-up tasks for the next days. A task with `when` is shown only if the condition holds at the end.
+   */
   afterwards: z
     .array(z.union([prose, z.strictObject({ when: conditionSchema, text: prose })]))
     .max(9)

@@ -16,9 +16,9 @@ interface KnownPlaybook {
 }
 
 /**
- * Loads the shipped playbooks, and the user's playbooks from `--playbooks DIR` and the configuration. A user's playbook
- * overrides a shipped one with the same id. An invalid user playbook is skipped with a warning, so that it cannot block
- * a recovery.
+ * Loads the shipped playbooks, and the user's playbooks from `--playbooks DIR` and the configuration. A
+ * user's playbook overrides a shipped one with the same id. An invalid user playbook is skipped with a
+ * warning, so that it cannot block a recovery.
  */
 export async function loadPlaybooks(
   app: App,
@@ -48,7 +48,9 @@ export function findPlaybook(known: readonly KnownPlaybook[], id: string): Known
   const found = known.find(({ playbook }) => playbook.id === id);
   if (found !== undefined) return found;
   throw new DrError('E_USAGE', {
-    message: `There is no playbook ${id}. The playbooks are ${known.map(({ playbook }) => playbook.id).join(', ')}. Nothing was done.`,
+    message:
+      `There is no playbook ${id}. ` +
+      `The playbooks are ${known.map(({ playbook }) => playbook.id).join(', ')}. Nothing was done.`,
     hint: '`vlog-dr playbook list` lists the playbooks, and `vlog-dr guide` chooses one.',
   });
 }
@@ -70,9 +72,9 @@ export function configIfAny(app: App): Promise<AnyConfig | undefined> {
 const NOT_IN_PLAYBOOKS =
   /^(sandbox|drill|serve|playbook|guide|schema|completion|apply|init|log create|log append|runs)\b/;
 /**
- * The flags that a step may not pass. A step must work on the cluster that the operator chose, so it may pass only
- * harmless global options, and cannot name another cluster or a file of secrets. The remaining flags are passed by the
- * engine itself after asking, would keep a command from ending, or would run a shell command.
+ * The flags that a step may not pass. A step must work on the cluster that the operator chose, so it may pass
+ * only harmless global options, and cannot name another cluster or a file of secrets. The remaining flags are
+ * passed by the engine itself after asking, would keep a command from ending, or would run a shell command.
  */
 const NOT_GIVEN = [
   ...GLOBAL_OPTIONS.map(([flags]) => flags.split(' ')[0] ?? '').filter(
@@ -83,7 +85,9 @@ const NOT_GIVEN = [
   '--check',
 ];
 
-/** Validates commands with commander itself, so that a playbook accepts exactly what the command line accepts. */
+/**
+ * Validates commands with commander itself, so that a playbook accepts exactly what the command line accepts.
+ */
 export function playbookCommands(table: CommandTable<App>): Commands {
   const takes: Commands['takes'] = (command, flag) => {
     const { options = [], hiddenOptions = [] } = findSpec(table, command) ?? {};

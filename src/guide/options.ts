@@ -9,7 +9,8 @@ export const guide = [
     path: 'guide',
     summary: 'report what is wrong, and walk through the recovery',
     description:
-      'Assesses the cluster, proposes the matching playbook, and runs it step by step. It shows each plan before it changes anything. Without a terminal, it only prints its proposal.',
+      'Assesses the cluster, proposes the matching playbook, and runs it step by step. ' +
+      'It shows each plan before it changes anything. Without a terminal, it only prints its proposal.',
     examples: ['vlog-dr guide'],
     options: [OWN_PLAYBOOKS],
     load: async () => (await import('./guide.ts')).guideCommand,
@@ -36,7 +37,8 @@ export const guide = [
     args: '<ID>',
     summary: 'run a playbook step by step',
     description:
-      "Refuses if the playbook does not apply to the cluster's current state. Every answer and step is journaled, so an interrupted run can be resumed.",
+      "Refuses if the playbook does not apply to the cluster's current state. " +
+      'Every answer and step is journaled, so an interrupted run can be resumed.',
     examples: [
       'vlog-dr playbook run metastore-lost --dry-run',
       'vlog-dr playbook run metastore-lost --answers answers.yaml --no-input',

@@ -7,8 +7,8 @@ const SMALLEST_SCREEN = 10;
 const ROWS_OF_A_COMMAND = 6;
 
 /**
- * A pager: no output scrolls off the screen before the operator has pressed a key below it. Lines that do not fit wait
- * for the next `read`. If the screen size is unknown, everything is written at once.
+ * A pager: no output scrolls off the screen before the operator has pressed a key below it. Lines that do not
+ * fit wait for the next `read`. If the screen size is unknown, everything is written at once.
  */
 export class Pages {
   /** A reporter whose output is counted and paged. */
@@ -35,7 +35,9 @@ export class Pages {
     this.#show();
   }
 
-  /** Resolves when all waiting lines have been shown, and `next` fits on the screen below the unread lines. */
+  /**
+   * Resolves when all waiting lines have been shown, and `next` fits on the screen below the unread lines.
+   */
   async read(next: string | number = ROWS_OF_A_COMMAND): Promise<void> {
     const rows = typeof next === 'number' ? next : this.#linesOf(next).length;
     while (this.#waiting.length > 0 || (this.#used > 0 && this.#used + rows > this.#room)) {
@@ -60,8 +62,8 @@ export class Pages {
 
   #rowsOf({ message, choices = [] }: GuidedQuestion): number {
     const heights = choices.map(({ consequence = '' }) => this.#linesOf(consequence).length);
-    // The list also shows three standard choices. Below the list are an empty line, the selected choice's consequence
-    // and a key hint.
+    // The list also shows three standard choices. Below the list are an empty line, the selected choice's
+    // consequence and a key hint.
     const list = choices.length === 0 ? 1 : Math.min(10, choices.length + 3) + Math.max(...heights) + 3;
     return this.#linesOf(message).length + list;
   }

@@ -20,7 +20,9 @@ export type Parsed =
   | { readonly playbook: Playbook; readonly problems: readonly [] }
   | { readonly playbook?: undefined; readonly problems: readonly ConfigProblem[] };
 
-/** Checks the schema first, because the rules between the parts can only be checked on a well-formed playbook. */
+/**
+ * Checks the schema first, because the rules between the parts can only be checked on a well-formed playbook.
+ */
 export function parsePlaybook(text: string, commands: Commands): Parsed {
   const shaped = shapedAs(playbookSchema, text);
   if ('problems' in shaped) return shaped;
@@ -43,7 +45,9 @@ export function badFile(
 ): DrError {
   const lines = problems.map(problemLine);
   return new DrError(code, {
-    message: `${file} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. Nothing was changed.\n${lines.join('\n')}`,
+    message:
+      `${file} has ${problems.length === 1 ? 'a problem' : `${problems.length} problems`}. ` +
+      `Nothing was changed.\n${lines.join('\n')}`,
     hint: `Correct ${file}.`,
     context: { file, problems },
   });
@@ -60,8 +64,8 @@ function shapedAs<T>(
   let document: unknown;
   try {
     document = parseYaml(text);
-    // These texts are shown on terminals, so they must not contain escape sequences, overwrite a line or reverse its
-    // direction.
+    // These texts are shown on terminals, so they must not contain escape sequences, overwrite a line or
+    // reverse its direction.
     if (textsIn(document).some((one) => /(?![\t\n])[\p{Cc}\p{Bidi_Control}]/u.test(one)))
       throw new Error('The file contains control characters.');
   } catch (error) {
@@ -96,7 +100,8 @@ type AddProblem = (path: string, expected: string, received: string) => void;
 const PHASES = ['activation', 'recovery', 'reconstitution'];
 
 /**
- * Checks the rules that a schema cannot express: every reference resolves, and no step changes anything without asking.
+ * Checks the rules that a schema cannot express: every reference resolves, and no step changes anything
+ * without asking.
  */
 function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
   const problems: ConfigProblem[] = [];

@@ -9,15 +9,23 @@ export type AnswerValue = string | readonly string[];
 
 /** One thing that happened in a run of a playbook: the result of one step of its journal. */
 export const playbookEventSchema = z.discriminatedUnion('type', [
-  /** `question` is empty for the step's own question. Otherwise it is `apply`, `approval` or the flag of a consent. */
+  /**
+   * `question` is empty for the step's own question. Otherwise it is `apply`, `approval` or the flag of a
+   * consent.
+   */
   z.strictObject({
     type: z.literal('answer'),
     step: z.string(),
-    /** The log or server, if the step runs for several. A consent for one server does not apply to another. */
+    /**
+     * The log or server, if the step runs for several. A consent for one server does not apply to another.
+     */
     item: z.string().exactOptional(),
     question: z.string(),
     value: answerValue,
-    /** Who answered: the operator at the prompt, a file, a flag, or the playbook because there was only one choice. */
+    /**
+     * Who answered: the operator at the prompt, a file, a flag, or the playbook because there was only one
+     * choice.
+     */
     by: z.enum(['person', 'answers', 'flag', 'only choice']),
   }),
   /** Withdraws the answers of the step `to` and of all later steps. */
@@ -67,8 +75,8 @@ export function stepEvents<Type extends Exclude<PlaybookEvent['type'], 'back'>>(
 }
 
 /**
- * The data saved with a run. It includes the playbook as it was at the start, so that a resumed run follows the same
- * one.
+ * The data saved with a run. It includes the playbook as it was at the start, so that a resumed run follows
+ * the same one.
  */
 export const playbookRunSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -77,7 +85,10 @@ export const playbookRunSchema = z.strictObject({
 });
 export type PlaybookRun = Frozen<z.infer<typeof playbookRunSchema>>;
 
-/** `--answers FILE`: prepared answers, keyed by step. A step's consent has a key such as `rebuild.accept-loss`. */
+/**
+ * `--answers FILE`: prepared answers, keyed by step. A step's consent has a key such as
+ * `rebuild.accept-loss`.
+ */
 export const answersFileSchema = z.strictObject({
   schemaVersion: z.literal(1),
   playbook: z.string(),
@@ -89,8 +100,8 @@ export const answersFileSchema = z.strictObject({
 export type AnswersFile = Frozen<z.infer<typeof answersFileSchema>>;
 
 /**
- * The progress of a playbook run. It is a fold over the run's events, so a resumed run continues exactly where the
- * journal ends. The journal is append-only: a withdrawn answer is followed by a `back` event.
+ * The progress of a playbook run. It is a fold over the run's events, so a resumed run continues exactly
+ * where the journal ends. The journal is append-only: a withdrawn answer is followed by a `back` event.
  */
 export class Progress {
   readonly #order: readonly string[];
@@ -156,7 +167,10 @@ export class Progress {
     return stepEvents(this.#events, 'ran', step).some((event) => event.item === item);
   }
 
-  /** The step of the last question that can still be answered differently, because nothing has been applied since. */
+  /**
+   * The step of the last question that can still be answered differently, because nothing has been applied
+   * since.
+   */
   backFrom(step: string): string | undefined {
     const applied = this.#events.findLastIndex((event) => event.type === 'ran' && event.runId !== undefined);
     const index = this.#order.indexOf(step);
@@ -180,7 +194,8 @@ export interface TimedEvent {
 }
 
 /**
- * Lists all journaled events, oldest first. This includes those that a `back` event withdrew; `Progress` drops them.
+ * Lists all journaled events, oldest first. This includes those that a `back` event withdrew; `Progress`
+ * drops them.
  */
 export function listEvents(records: readonly JournalRecord[]): TimedEvent[] {
   const begun = new Map<string, number>();

@@ -14,8 +14,8 @@ interface PlaybookStory {
 }
 
 /**
- * A report for readers who were not present: the situation, the questions and answers, the actions, and the remaining
- * work.
+ * A report for readers who were not present: the situation, the questions and answers, the actions, and the
+ * remaining work.
  */
 export function playbookReport(story: PlaybookStory): string {
   const { playbook, head, records, runId } = story;
@@ -78,7 +78,10 @@ function describeEnd({ steps }: Playbook, { events }: Progress): string {
   const warned = steps.filter(({ id }) => stepEvents(events, 'ran', id).some(({ exit }) => exit !== 0));
   if (warned.length === 0) return OPEN.done;
   const titles = listed(warned.map(({ title }) => `"${title}"`));
-  return `DONE, WITH WARNINGS. Read the command output of ${titles}, which reported something that needs attention.`;
+  return (
+    `DONE, WITH WARNINGS. Read the command output of ${titles}, ` +
+    'which reported something that needs attention.'
+  );
 }
 
 function nextSteps({ state, runId, playbook }: PlaybookStory): string[] {
@@ -156,8 +159,8 @@ function printed(events: readonly TimedEvent[]): string[] {
 }
 
 /**
- * Builds a Markdown report for a ticket. Texts are plain, except that text between backticks is code. They are
- * untrusted, so they never become markup. An empty part is '', and is left out.
+ * Builds a Markdown report for a ticket. Texts are plain, except that text between backticks is code. They
+ * are untrusted, so they never become markup. An empty part is '', and is left out.
  */
 export function report(title: string, ...parts: readonly string[]): string {
   return `${joined([`# ${inline(title)}`, ...parts])}\n`;
@@ -198,7 +201,9 @@ function inline(text: string): string {
   return pieces.map((piece, index) => (index % 2 === 1 ? `\`${oneLine(piece)}\`` : escaped(piece))).join('');
 }
 
-/** Escapes a message so that it cannot become markup, and so that a line break in it cannot start a heading. */
+/**
+ * Escapes a message so that it cannot become markup, and so that a line break in it cannot start a heading.
+ */
 function escaped(text: string): string {
   return oneLine(text).replace(/[\\`*_[\]<>#]/g, (character) => `\\${character}`);
 }

@@ -68,8 +68,8 @@ export const playbookRunResultSchema = z.object({
       step: z.string(),
       title: z.string(),
       /**
-       * `planned` means that a dry run described the step but did not run it. `incomplete` means that the step's command
-       * could not do all of its work, and that the playbook continued.
+       * `planned` means that a dry run described the step but did not run it. `incomplete` means that the
+       * step's command could not do all of its work, and that the playbook continued.
        */
       outcome: z.enum(['done', 'planned', 'left out', 'already so', 'incomplete', 'not reached']),
       because: z.string().exactOptional(),

@@ -12,7 +12,9 @@ import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneTex
 
 export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
 
-/** Runs the step's command, once or for each of its items, and then verifies that it had the intended effect. */
+/**
+ * Runs the step's command, once or for each of its items, and then verifies that it had the intended effect.
+ */
 export async function run(context: Context, step: RunStep): Promise<StepEnd> {
   const items = await listItems(context, step);
   let wasNeeded = false;
@@ -32,9 +34,9 @@ export async function run(context: Context, step: RunStep): Promise<StepEnd> {
 }
 
 /**
- * Explains why a step without `verify` has not reached its goal; `undefined` if nothing shows that. A plan also has
- * nothing to do if its work is impossible, such as copies that no server can take. A command that only reports has done
- * its work whatever it found.
+ * Explains why a step without `verify` has not reached its goal; `undefined` if nothing shows that. A plan
+ * also has nothing to do if its work is impossible, such as copies that no server can take. A command that
+ * only reports has done its work whatever it found.
  */
 async function findUnfinished(context: Context, step: RunStep): Promise<string | undefined> {
   const { runner, progress } = context;
@@ -63,7 +65,8 @@ function didSomething({ runner, progress }: Context, step: RunStep): boolean {
 }
 
 /**
- * The logs or servers that the step runs for. The list is journaled, so that a resumed run continues with the same one.
+ * The logs or servers that the step runs for. The list is journaled, so that a resumed run continues with the
+ * same one.
  */
 async function listItems(context: Context, step: RunStep): Promise<readonly string[]> {
   const { each } = step;
@@ -97,8 +100,8 @@ async function runFor(context: Context, step: RunStep, item: string): Promise<bo
   const unanswered = placeholdersIn(step.command).filter(
     (id) => id !== step.each?.of && !progress.answers.has(id),
   );
-  // This happens only in a dry run that cannot prompt. Otherwise the earlier question is answered, or both steps are
-  // skipped.
+  // This happens only in a dry run that cannot prompt. Otherwise the earlier question is answered, or both
+  // steps are skipped.
   if (options.dryRun && unanswered.length > 0) {
     runner.say(notPlannedText(unanswered.map((id) => `The answer to ${id}.`)));
     return true;
@@ -143,9 +146,9 @@ function buildCommand(step: RunStep, item: string, answers: ConditionInput['answ
 }
 
 /**
- * Assesses the cluster until the condition holds. The operator is asked whether to check again. If the tool cannot
- * prompt, the answers file must say `wait` for the step, or this throws. The checks only read, so only the end of the
- * step is journaled.
+ * Assesses the cluster until the condition holds. The operator is asked whether to check again. If the tool
+ * cannot prompt, the answers file must say `wait` for the step, or this throws. The checks only read, so only
+ * the end of the step is journaled.
  */
 async function untilSo(
   context: Context,

@@ -42,7 +42,9 @@ export function loadRun(runId: string, planJson: string): PlaybookRun {
   const saved = decodeJson(playbookRunSchema, planJson);
   if (saved.ok) return { ...saved.value, playbook: upgradePlaybook(saved.value.playbook) };
   throw new DrError(saved.isUnknownVersion ? 'E_UNKNOWN_VERSION' : 'E_BAD_JOURNAL', {
-    message: `Cannot read the saved playbook of run ${runId}: ${saved.problem} The steps that were applied stay applied; nothing was changed now.`,
+    message:
+      `Cannot read the saved playbook of run ${runId}: ` +
+      `${saved.problem} The steps that were applied stay applied; nothing was changed now.`,
     context: { runId },
   });
 }
@@ -114,14 +116,15 @@ export interface Ended {
  * Runs a playbook from its current progress.
  *
  *   1. A finished step is never evaluated again.
- *   2. `when` is checked against a current assessment. If it does not hold, the step is skipped, and that is journaled.
- *      A step that has begun to change things continues regardless, because a half-done change can clear the very
- *      finding that called for it.
- *   3. The step runs. Each question and command is journaled before and after, so a process that dies at any point
- *      resumes at the same step: a plan without a run is made again, and a run is resumed.
+ *   2. `when` is checked against a current assessment. If it does not hold, the step is skipped, and that is
+ *      journaled. A step that has begun to change things continues regardless, because a half-done change can
+ *      clear the very finding that called for it.
+ *   3. The step runs. Each question and command is journaled before and after, so a process that dies at any
+ *      point resumes at the same step: a plan without a run is made again, and a run is resumed.
  *   4. The step is journaled as finished, with its outcome.
  *
- * Throws `Navigation` with `stop` if the operator wants to continue later. Any other error leaves the step open.
+ * Throws `Navigation` with `stop` if the operator wants to continue later. Any other error leaves the step
+ * open.
  */
 export async function walk(context: Context): Promise<Ended> {
   const { playbook, progress } = context;

@@ -48,7 +48,9 @@ export async function continuePlaybook(
   return conclude(app, runner, playbook, result);
 }
 
-/** Reads the answers file. Answers for another playbook are rejected, because they would be misinterpreted. */
+/**
+ * Reads the answers file. Answers for another playbook are rejected, because they would be misinterpreted.
+ */
 async function answersFor(app: App, options: Options<Declaring<'answers'>>, playbook: Playbook) {
   const file = options.text('answers');
   if (file === undefined) return undefined;
@@ -58,8 +60,8 @@ async function answersFor(app: App, options: Options<Declaring<'answers'>>, play
 }
 
 /**
- * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that every step is complete and the cluster is
- * healthy.
+ * Reports how a playbook run ended, and what is still wrong. Exit code 0 means that every step is complete
+ * and the cluster is healthy.
  */
 async function conclude(app: App, runner: Runner, playbook: Playbook, result: Ended): Promise<ExitCode> {
   const assessment = await runner.observe();
@@ -103,8 +105,8 @@ function stepResult(
 }
 
 /**
- * The follow-up tasks that apply to the cluster's current state, so that the operator is not told to recover something
- * intact.
+ * The follow-up tasks that apply to the cluster's current state, so that the operator is not told to recover
+ * something intact.
  */
 export function afterwardsNow({ afterwards = [] }: Playbook, assessment: Assessment): string[] {
   return afterwards.flatMap((one) => {

@@ -3,7 +3,10 @@ import { describeService } from '../core/findings/service.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { Guidance } from './results.ts';
 
-/** For each finding: the summary to show if it is the worst one, and a warning against the tempting wrong action. */
+/**
+ * For each finding: the summary to show if it is the worst one, and a warning against the tempting wrong
+ * action.
+ */
 const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string]>> = {
   RESTORE_UNFINISHED: [
     'The restore of this cluster was not finished: logs are missing.',
@@ -173,7 +176,8 @@ const TOLD_OF_RESTATE: Partial<typeof TOLD> = {
     'Do not rebuild the metadata, do not run `restatectl provision`, and do not discard any old disk.',
   ],
   WRONG_CLUSTER: [
-    'A node is part of another cluster. That happens after `restatectl provision`, or if its `node-name` changes.',
+    'A node is part of another cluster. ' +
+      'That happens after `restatectl provision`, or if its `node-name` changes.',
     'Stop that node now, and do not provision again.',
   ],
   METASTORE_LOST: [

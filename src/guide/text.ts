@@ -82,7 +82,10 @@ function dryRunText(text: string): string {
   return folded(`Dry run: ${text}`, '  ').join('\n');
 }
 
-/** Describes a question that a dry run cannot ask. The run continues with the recommended answer, if there is one. */
+/**
+ * Describes a question that a dry run cannot ask. The run continues with the recommended answer, if there is
+ * one.
+ */
 export function wouldBeAskedText(message: string, choices: readonly Choice[] = [], goesOn?: string): string {
   return listOf(
     dryRunText(`it would ask: ${message}`),
@@ -120,7 +123,9 @@ export function describePlan(text: string, needs: readonly string[], hasWork: bo
   return [text, '', `Dry run: nothing was applied. ${asked}`].join('\n');
 }
 
-/** The introduction before the first step: the current state, what not to do, and how long the playbook takes. */
+/**
+ * The introduction before the first step: the current state, what not to do, and how long the playbook takes.
+ */
 export function introText(playbook: Playbook): string {
   const { title, now, doNot, minutes, steps } = playbook;
   return [
@@ -132,7 +137,8 @@ export function introText(playbook: Playbook): string {
     ...doNot.flatMap(({ command, because }) => paragraph(`${command}: ${because}`, '  - ')),
     '',
     ...paragraph(
-      `${steps.length} steps, ${minutes.least} to ${minutes.most} minutes. Every answer and step is journaled, so you can press Ctrl-C and resume at the same step.`,
+      `${steps.length} steps, ${minutes.least} to ${minutes.most} minutes. ` +
+        'Every answer and step is journaled, so you can press Ctrl-C and resume at the same step.',
       '  ',
     ),
   ].join('\n');
@@ -212,7 +218,8 @@ export function concludedText(
         ? 'The assessment finds nothing wrong, but read the output of the incomplete steps.'
         : 'The cluster is healthy again.',
     ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
-    // These lines are wrapped only when they are shown, because flags may be added to their commands before then.
+    // These lines are wrapped only when they are shown, because flags may be added to their commands before
+    // then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
     '',
     `For a report of this run: \`vlog-dr playbook report ${runId}\``,

@@ -13,7 +13,9 @@ export const drill = [
     args: '<SCENARIO>',
     summary: 'rehearse a disaster on a temporary cluster',
     description:
-      'Starts a cluster under load, causes the disaster, runs the playbook, and reads every acknowledged entry back. It prints the recovery time (RTO), the loss (RPO) and the verdict. Your own cluster is not involved.',
+      'Starts a cluster under load, causes the disaster, runs the playbook, ' +
+      'and reads every acknowledged entry back. It prints the recovery time (RTO), ' +
+      'the loss (RPO) and the verdict. Your own cluster is not involved.',
     examples: ['vlog-dr drill run lost-metastore', 'vlog-dr drill run lost-zone --seed 1 --report drills/'],
     options: [
       ['--report <DIR>', 'save the result and a report in this directory'],
@@ -29,7 +31,8 @@ export const drill = [
     path: 'drill shadow',
     summary: 'test whether your cluster could be rebuilt now',
     description:
-      'Rebuilds the chains from the live LogServers into a temporary MetaStore, and compares them with the real registers. It changes nothing in the cluster.',
+      'Rebuilds the chains from the live LogServers into a temporary MetaStore, ' +
+      'and compares them with the real registers. It changes nothing in the cluster.',
     examples: ['vlog-dr drill shadow'],
     load: async () => (await import('./drill/commands.ts')).drillShadowCommand,
   },
@@ -57,7 +60,8 @@ export const sandbox = [
     path: 'sandbox up',
     summary: 'start a local cluster in the background',
     description:
-      'Starts real server processes on this machine, and writes DIR/vlog-dr.yaml. Pass that file to any other command with --config.',
+      'Starts real server processes on this machine, and writes DIR/vlog-dr.yaml. ' +
+      'Pass that file to any other command with --config.',
     examples: ['vlog-dr sandbox up --dir lab', 'vlog-dr sandbox up --dir lab --driver restate --logs 3'],
     options: [
       ['--dir <DIR>', 'the directory of the sandbox; created if necessary'],
@@ -94,7 +98,8 @@ export const sandbox = [
     path: 'sandbox load',
     summary: 'append test entries, and record the acknowledged ones',
     description:
-      'Appends numbered entries, and records each acknowledgement in DIR/acked.jsonl for `verify --acked`. On Restate, it calls the test services instead.',
+      'Appends numbered entries, and records each acknowledgement in DIR/acked.jsonl for ' +
+      '`verify --acked`. On Restate, it calls the test services instead.',
     examples: ['vlog-dr sandbox load --dir lab --entries 2000 --reconfigure-every 500'],
     options: [
       DIR,
@@ -157,7 +162,8 @@ export const sandbox = [
     path: 'sandbox copy-metastore',
     summary: "copy the MetaStore's registers",
     description:
-      'Saves a copy that `lose-metastore --restore-copy` can restore as an old backup. With --serve, the copy runs as a second control plane.',
+      'Saves a copy that `lose-metastore --restore-copy` can restore as an old backup. ' +
+      'With --serve, the copy runs as a second control plane.',
     examples: ['vlog-dr sandbox copy-metastore --dir lab'],
     options: [DIR, ['--serve', 'serve the copy at its own address, with its own configuration']],
     load: async () => (await import('./sandbox/commands.ts')).copy,

@@ -10,8 +10,8 @@ export type Reply<T> =
   | { readonly serverId: ServerId; readonly kind: 'nothing'; readonly error: PortError | undefined };
 
 /**
- * Sends a request to all servers in parallel, so that dead servers cost only one timeout in total. Only a `PortError`
- * counts as a missing response. Any other error is a bug or a crash, and is rethrown.
+ * Sends a request to all servers in parallel, so that dead servers cost only one timeout in total. Only a
+ * `PortError` counts as a missing response. Any other error is a bug or a crash, and is rethrown.
  */
 export async function askAll<T, Server = LogServer>(
   logServers: ReadonlyMap<ServerId, Server>,
@@ -58,8 +58,8 @@ export function agreed(replies: readonly Reply<unknown>[]): Set<ServerId> {
 }
 
 /**
- * Describes the failed replies for a message, such as `s1 does not answer, s2 has sealed the loglet`. Returns an empty
- * string if all servers agreed.
+ * Describes the failed replies for a message, such as `s1 does not answer, s2 has sealed the loglet`. Returns
+ * an empty string if all servers agreed.
  */
 export function describeReplies(replies: readonly Reply<unknown>[]): string {
   return replies.flatMap((reply) => describeReply(reply) ?? []).join(', ');

@@ -10,8 +10,8 @@ import type { ChainCache } from './metaStore.ts';
 const SUFFIX = '.chain.json';
 
 /**
- * Stores one file for each log in a directory. Each file holds the text of the register with its digest, and is
- * replaced atomically.
+ * Stores one file for each log in a directory. Each file holds the text of the register with its digest, and
+ * is replaced atomically.
  */
 export class FileChainCache implements ChainCache {
   readonly #dir: string;

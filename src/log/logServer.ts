@@ -17,8 +17,8 @@ import type {
 } from './wire/logServer.ts';
 
 /**
- * The reason why a server refused a request. A refusal is definite: the request had no effect, and the refusal reports
- * the actual state.
+ * The reason why a server refused a request. A refusal is definite: the request had no effect, and the
+ * refusal reports the actual state.
  */
 export type Refusal = Frozen<z.infer<typeof refusalSchema>>;
 
@@ -27,8 +27,8 @@ export type Answer<T> =
   | { readonly ok: false; readonly refusal: Refusal };
 
 /**
- * One line of an inventory. The first is always `server` and the last is always `end`, so a truncated stream is
- * detected.
+ * One line of an inventory. The first is always `server` and the last is always `end`, so a truncated stream
+ * is detected.
  */
 export type InventoryItem = Frozen<z.infer<typeof inventoryItemSchema>>;
 export type InventoryQuery = Frozen<z.infer<typeof inventoryQuerySchema>>;
@@ -44,7 +44,9 @@ export type ReachedPeer = JsonReply<'reachPeers'>['peers'][number];
 /** The outcome of an append that reached the sequencer. Positions are consecutive from `from`. */
 export type AppendOutcome = Frozen<z.infer<typeof appendOutcomeSchema>>;
 
-/** One stripe's share of a batch that has reserved the positions [from, from + count). The share may be empty. */
+/**
+ * One stripe's share of a batch that has reserved the positions [from, from + count). The share may be empty.
+ */
 export interface StripePart {
   readonly stripe: number;
   readonly from: Position;
@@ -52,11 +54,12 @@ export interface StripePart {
 }
 
 /**
- * One LogServer. Every call that changes control state carries the caller's generation. The server refuses a lower
- * generation than its own with `staleGeneration`, and durably adopts a higher one before it executes the call.
+ * One LogServer. Every call that changes control state carries the caller's generation. The server refuses a
+ * lower generation than its own with `staleGeneration`, and durably adopts a higher one before it executes
+ * the call.
  *
- * Everything that is acknowledged is durable. Every call may throw `PortError`. All calls except `append` and `reserve` are
- * idempotent, and may be retried after `outcomeUnknown`.
+ * Everything that is acknowledged is durable. Every call may throw `PortError`. All calls except `append` and
+ * `reserve` are idempotent, and may be retried after `outcomeUnknown`.
  */
 export interface LogServer {
   readonly serverId: ServerId;
@@ -68,9 +71,9 @@ export interface LogServer {
   reachPeers(serverIds: readonly ServerId[]): Promise<readonly ReachedPeer[]>;
 
   /**
-   * Adopts the generation if it is greater than or equal to the current one. From then on, the server refuses control
-   * calls with a lower generation. A store without a generation refuses this call, because only an operator's `admit`
-   * can add it to the cluster.
+   * Adopts the generation if it is greater than or equal to the current one. From then on, the server refuses
+   * control calls with a lower generation. A store without a generation refuses this call, because only an
+   * operator's `admit` can add it to the cluster.
    */
   adopt(generation: Generation): Promise<Answer<ServerStatus>>;
 
@@ -78,39 +81,41 @@ export interface LogServer {
   admit(generation: Generation, storeId: StoreId): Promise<Answer<ServerStatus>>;
 
   /**
-   * Records that the caller relies on this store. An operator who has inspected the store in order to retire it must
-   * then inspect it again. A pledge is not a lock and is never released. It increments `pledged` in the store's status,
-   * as each new loglet also does.
+   * Records that the caller relies on this store. An operator who has inspected the store in order to retire
+   * it must then inspect it again. A pledge is not a lock and is never released. It increments `pledged` in
+   * the store's status, as each new loglet also does.
    */
   pledge(generation: Generation): Promise<Answer<ServerStatus>>;
 
   /**
-   * Takes the store out of service permanently, after which it refuses every generation. `pledged` is the value in the
-   * store's status when the decision was made. The store refuses if a client has come to rely on it since then.
+   * Takes the store out of service permanently, after which it refuses every generation. `pledged` is the
+   * value in the store's status when the decision was made. The store refuses if a client has come to rely on
+   * it since then.
    */
   retire(generation: Generation, storeId: StoreId, pledged?: number): Promise<Answer<ServerStatus>>;
 
   /**
-   * Streams everything that the store knows except the entries, for all logs or for one. With `checkMs`, the store
-   * spends that long verifying the checksums of its entries, and reports how far it got in each loglet.
+   * Streams everything that the store knows except the entries, for all logs or for one. With `checkMs`, the
+   * store spends that long verifying the checksums of its entries, and reports how far it got in each loglet.
    */
   inventory(query?: InventoryQuery): AsyncIterable<InventoryItem>;
 
   /**
-   * Writes the descriptor. The call is refused if this store is not in the nodeset, or holds a different descriptor for
-   * the loglet. If a copy's descriptor was damaged, the call restores the descriptor and the copy returns to its
-   * previous state.
+   * Writes the descriptor. The call is refused if this store is not in the nodeset, or holds a different
+   * descriptor for the loglet. If a copy's descriptor was damaged, the call restores the descriptor and the
+   * copy returns to its previous state.
    */
   provision(generation: Generation, descriptor: Descriptor): Promise<Answer<LogletState>>;
 
   /**
-   * Creates an additional copy of a loglet whose end is final, on a store outside its nodeset. The copy starts out
-   * sealed, closed and empty, and `repair` fills it starting at `from`. Entries below `from` are no longer needed. A
-   * repeated call with a greater `from` moves the start there, unless the copy already holds entries from that position
-   * on. If the loglet's stripes have separate nodesets, the copy holds the given `stripe`.
+   * Creates an additional copy of a loglet whose end is final, on a store outside its nodeset. The copy
+   * starts out sealed, closed and empty, and `repair` fills it starting at `from`. Entries below `from` are
+   * no longer needed. A repeated call with a greater `from` moves the start there, unless the copy already
+   * holds entries from that position on. If the loglet's stripes have separate nodesets, the copy holds the
+   * given `stripe`.
    *
-   * `lost` lists, in ascending order, the entries that no source can supply. The copy skips them, reports them as
-   * damaged, and accepts them if they are found later.
+   * `lost` lists, in ascending order, the entries that no source can supply. The copy skips them, reports
+   * them as damaged, and accepts them if they are found later.
    */
   provisionCopy(
     generation: Generation,
@@ -133,8 +138,8 @@ export interface LogServer {
   trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<Answer<LogTrim>>;
 
   /**
-   * Deletes this server's copy of an orphan, or of a segment below the trim point. The caller must have proved that
-   * this is safe.
+   * Deletes this server's copy of an orphan, or of a segment below the trim point. The caller must have
+   * proved that this is safe.
    */
   drop(generation: Generation, logletId: LogletId): Promise<Answer<null>>;
 
@@ -142,11 +147,11 @@ export interface LogServer {
   states(logletIds: readonly LogletId[]): Promise<SealedLoglet[]>;
 
   /**
-   * Stores consecutive entries. This is a data-plane call that only a sequencer sends, and `knownCommitted` is the tail
-   * that the sequencer has acknowledged. `protocol.md` §3 gives the order of the checks.
+   * Stores consecutive entries. This is a data-plane call that only a sequencer sends, and `knownCommitted`
+   * is the tail that the sequencer has acknowledged. `protocol.md` §3 gives the order of the checks.
    *
-   * If several stripes share this store, each sequencer names its `stripe`. The store responds once the other stripes
-   * have filled in the placeholders.
+   * If several stripes share this store, each sequencer names its `stripe`. The store responds once the other
+   * stripes have filled in the placeholders.
    */
   store(request: {
     readonly logletId: LogletId;
@@ -158,14 +163,14 @@ export interface LogServer {
   /**
    * Reads the entries in [from, to) in ascending order, as many as fit in `maxBytes` but at least one.
    *
-   * The server returns only positions below `knownCommitted` unless `uncommitted` is set. In that case, the caller must
-   * not serve a position unless it has seen that position on a commit quorum.
+   * The server returns only positions below `knownCommitted` unless `uncommitted` is set. In that case, the
+   * caller must not serve a position unless it has seen that position on a commit quorum.
    *
-   * `givenUp` also returns entries beyond an end at which a loss was accepted. They belong to no log, and are read only
-   * to be saved elsewhere.
+   * `givenUp` also returns entries beyond an end at which a loss was accepted. They belong to no log, and are
+   * read only to be saved elsewhere.
    *
-   * A copy that holds one stripe responds only if the request names that `stripe`, so that no caller can mistake its
-   * placeholders for entries.
+   * A copy that holds one stripe responds only if the request names that `stripe`, so that no caller can
+   * mistake its placeholders for entries.
    */
   read(request: {
     readonly logletId: LogletId;
@@ -178,17 +183,17 @@ export interface LogServer {
   }): Promise<Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>>;
 
   /**
-   * Returns a digest of the entries starting at `from`. Copies with the same entries return the same digest. The call
-   * is refused whenever `read` with `uncommitted` would be, and if any of the entries is damaged.
+   * Returns a digest of the entries starting at `from`. Copies with the same entries return the same digest.
+   * The call is refused whenever `read` with `uncommitted` would be, and if any of the entries is damaged.
    */
   digest(request: JsonBody<'digest'>): Promise<Answer<EntriesDigest>>;
 
   /**
-   * Appends through the loglet's sequencer. It is not idempotent: after `outcomeUnknown`, the entries may or may not be
-   * stored.
+   * Appends through the loglet's sequencer. It is not idempotent: after `outcomeUnknown`, the entries may or
+   * may not be stored.
    *
-   * With `part`, the call goes to the sequencer of one stripe, and carries only that stripe's payloads. The batch is
-   * acknowledged once every stripe has acknowledged its part.
+   * With `part`, the call goes to the sequencer of one stripe, and carries only that stripe's payloads. The
+   * batch is acknowledged once every stripe has acknowledged its part.
    */
   append(logletId: LogletId, payloads: readonly Uint8Array[], part?: StripePart): Promise<AppendOutcome>;
 
@@ -196,15 +201,16 @@ export interface LogServer {
   reserve?(logletId: LogletId, count: number): Promise<Answer<{ readonly from: Position }>>;
 
   /**
-   * Returns the position after the last entry that the loglet's sequencer has acknowledged. For a striped loglet, that
-   * is the first gap in any stripe, unless the call asks about one `stripe`.
+   * Returns the position after the last entry that the loglet's sequencer has acknowledged. For a striped
+   * loglet, that is the first gap in any stripe, unless the call asks about one `stripe`.
    */
   acknowledgedTail(logletId: LogletId, stripe?: number): Promise<Answer<{ readonly tail: Position }>>;
 
   /**
-   * Stops the sequencers of these loglets from sending entries to any store until `resume`, or for at most `forMs`.
-   * Appends wait in the meantime. The call returns once all entries that were already sent are acknowledged. It is
-   * refused if that takes longer than `forMs`, or if another pause is in effect. It changes no store.
+   * Stops the sequencers of these loglets from sending entries to any store until `resume`, or for at most
+   * `forMs`. Appends wait in the meantime. The call returns once all entries that were already sent are
+   * acknowledged. It is refused if that takes longer than `forMs`, or if another pause is in effect. It
+   * changes no store.
    */
   pause(pauseId: string, logletIds: readonly LogletId[], forMs: number): Promise<PausedLoglet[]>;
 

@@ -16,7 +16,9 @@ export interface UpgradedPlan {
   readonly obsolete?: Obsolete;
 }
 
-/** Returns `undefined` if the plan is not in a format of an earlier release. The caller validates the result. */
+/**
+ * Returns `undefined` if the plan is not in a format of an earlier release. The caller validates the result.
+ */
 export function upgradePlan(plan: Json): UpgradedPlan | undefined {
   switch (plan.kind) {
     case 'rebuild-metastore':
@@ -43,10 +45,14 @@ export function upgradePlan(plan: Json): UpgradedPlan | undefined {
 /** The steps that a run has begun, each with its stored result if it has one. */
 export type StepResults = ReadonlyMap<string, unknown>;
 
-/** Converts the result of a finished step of a run that an earlier release began. `plan` is that run's converted plan. */
+/**
+ * Converts the result of a finished step of a run that an earlier release began. `plan` is that run's
+ * converted plan.
+ */
 export function upgradeStepResult(step: string, results: StepResults, plan: Json): unknown {
   const result = results.get(step);
-  // This step stored only the name of the file with the registers. It now also stores the plan that they belong to.
+  // This step stored only the name of the file with the registers. It now also stores the plan that they
+  // belong to.
   if (step === 'keep' && typeof result === 'string') return { plan, keptAs: result };
   // This step stored nothing, because it always installed the chain that had been planned behind the fence.
   const { logId, action } = decodeLogStep(step) ?? {};
@@ -58,17 +64,18 @@ export function upgradeStepResult(step: string, results: StepResults, plan: Json
 }
 
 /**
- * Whether a step must be skipped because an earlier release, which lacked the step, has already taken the run past it.
- * A rebuild checks its plan before it claims a generation. If that check ran after the claim, it would mistake the
- * run's own generation for another recovery's. The plan is still checked after the fence is raised.
+ * Whether a step must be skipped because an earlier release, which lacked the step, has already taken the run
+ * past it. A rebuild checks its plan before it claims a generation. If that check ran after the claim, it
+ * would mistake the run's own generation for another recovery's. The plan is still checked after the fence is
+ * raised.
  */
 export function isPassedStep(step: string, results: StepResults): boolean {
   return step === 'check the plan' && !results.has(step) && results.has('claim generation');
 }
 
 /**
- * The plans of dda11f9d and 3c403f12 describe each unknown fact only in words. This maps the words to codes; the first
- * match counts.
+ * The plans of dda11f9d and 3c403f12 describe each unknown fact only in words. This maps the words to codes;
+ * the first match counts.
  */
 const RELEASED_UNKNOWNS = [
   ['features and locations of the nodes', 'FEATURES'],
@@ -129,17 +136,20 @@ function upgradeRegisters(plan: Json): Json {
 }
 
 /**
- * Converts a plan that gave up nodes for one log at a time. Such a plan could leave a partition stuck behind records
- * that no node holds.
+ * Converts a plan that gave up nodes for one log at a time. Such a plan could leave a partition stuck behind
+ * records that no node holds.
  */
 function upgradeForcedEnd({ forced, ...plan }: Json): UpgradedPlan {
   const { lost, otherLogs, ...own } = asObject(forced);
   const nodes = asObjects(lost).map(({ name }) => name);
   const ends = [{ logId: plan.logId, ...own }, ...asObjects(otherLogs)].map(
     ({ logId, tail, possiblyLost }: Json) =>
-      `log ${logId} at ${tail} (possibly lost: ${asObjects(possiblyLost).map(describeRange).join(', ') || 'nothing'})`,
+      `log ${logId} at ${tail} (possibly lost: ` +
+      `${asObjects(possiblyLost).map(describeRange).join(', ') || 'nothing'})`,
   );
-  const reason = `It gives up ${nodes.join(', ') || 'the unreachable nodes'} and ends ${ends.join(' and ')}. Lost nodes are now given up for all logs in one plan.`;
+  const reason =
+    `It gives up ${nodes.join(', ') || 'the unreachable nodes'} and ends ${ends.join(' and ')}. ` +
+    'Lost nodes are now given up for all logs in one plan.';
   return { plan, obsolete: { reason, command: 'vlog-dr rebuild-metastore --without-silent' } };
 }
 

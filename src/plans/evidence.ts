@@ -10,7 +10,8 @@ import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { MetaStore } from '../log/metaStore.ts';
 
 /**
- * The evidence that the flags name. Local paths are made absolute, so that a run can be resumed from another directory.
+ * The evidence that the flags name. Local paths are made absolute, so that a run can be resumed from another
+ * directory.
  */
 export function evidenceFrom(app: Files & Stores, options: Options<'rebuild-metastore'>): EvidenceOptions {
   const into = options.text('into');
@@ -27,8 +28,8 @@ export function evidenceFrom(app: Files & Stores, options: Options<'rebuild-meta
 }
 
 /**
- * Long enough to verify all entries of a small cluster. For a large one, the operator is told that the check is
- * incomplete.
+ * Long enough to verify all entries of a small cluster. For a large one, the operator is told that the check
+ * is incomplete.
  */
 const CHECK_SECONDS = 10;
 
@@ -50,7 +51,8 @@ export async function openEvidence(
   const { caches, rejected } = await readCaches(app, evidence.caches);
   const metaStores = await Promise.all(
     evidence.metaStores.map(async (name) => {
-      // Opening a register directory creates it, so check first: a mistyped path must not become an empty MetaStore.
+      // Opening a register directory creates it, so check first: a mistyped path must not become an empty
+      // MetaStore.
       if (!isAddress(name)) await app.filesAt(name);
       return { name, metaStore: await app.openMetaStore(name, config) };
     }),
@@ -88,7 +90,8 @@ async function readCaches(app: Files, locations: readonly string[]) {
 }
 
 /**
- * Reads older snapshots that the operator wants compared with the other evidence. They are named as in `backups list`.
+ * Reads older snapshots that the operator wants compared with the other evidence. They are named as in
+ * `backups list`.
  */
 async function readBackups(
   { snapshots, metaStore, reporter }: Cluster,

@@ -7,11 +7,17 @@ import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts
 import { type UpgradedPlan, upgradePlan } from './earlierPlans.ts';
 import type { Plan } from './plan.ts';
 
-/** A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, and a digest over both. */
+/**
+ * A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, and a digest over
+ * both.
+ */
 export interface SavedPlan<P extends Plan = Plan> {
   readonly plan: P;
   readonly evidence: EvidenceOptions;
-  /** Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores that. */
+  /**
+   * Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores
+   * that.
+   */
   readonly earlier?: UpgradedPlan & { readonly text: string };
 }
 
@@ -27,8 +33,8 @@ function planFile({ plan, evidence }: SavedPlan) {
 }
 
 /**
- * Like `encodePlanFile`, but returns pieces if the text exceeds the maximum string length, as with hundreds of
- * thousands of segments.
+ * Like `encodePlanFile`, but returns pieces if the text exceeds the maximum string length, as with hundreds
+ * of thousands of segments.
  */
 export function planFileText(saved: SavedPlan): string | AsyncIterable<string> {
   try {
@@ -44,8 +50,8 @@ async function* inPieces(file: object): AsyncGenerator<string> {
 }
 
 /**
- * Accepts only an unchanged file from this release or an earlier one, so that nothing is applied without having been
- * reviewed. Throws `E_BAD_PLAN`, or `E_UNKNOWN_VERSION` for an intact plan from a newer release.
+ * Accepts only an unchanged file from this release or an earlier one, so that nothing is applied without
+ * having been reviewed. Throws `E_BAD_PLAN`, or `E_UNKNOWN_VERSION` for an intact plan from a newer release.
  */
 export function decodeSavedPlan<P extends Plan>(
   schema: z.ZodType<P>,

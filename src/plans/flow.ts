@@ -93,8 +93,8 @@ export interface PlanKind<P extends Plan> {
   /** The verdict and the loss, which are repeated directly above the confirmation prompt. */
   recap?(plan: P): readonly string[];
   /**
-   * The advice to print after a plan was shown but not applied. It is needed only if the plan's decision does not
-   * determine the advice.
+   * The advice to print after a plan was shown but not applied. It is needed only if the plan's decision does
+   * not determine the advice.
    */
   next?(plan: P, typed: Typed): Advice | undefined;
   /** The exit code when nothing is applied, if the plan's decision does not determine it. */
@@ -104,7 +104,9 @@ export interface PlanKind<P extends Plan> {
   apply(plan: P, deps: DepsFor<P>): Promise<Applied>;
 }
 
-/** Throws if the plan's decision is `refuse`. The error lists the plan's problems and its missing consents. */
+/**
+ * Throws if the plan's decision is `refuse`. The error lists the plan's problems and its missing consents.
+ */
 export function refuseByDecision(
   plan: Decision,
   code: ErrorCode = 'E_CONSENT_MISSING',
@@ -144,8 +146,8 @@ interface Planned<P extends Plan> {
 }
 
 /**
- * The final stage of every planning command: saves the plan if requested, then either shows it or reviews and applies
- * it.
+ * The final stage of every planning command: saves the plan if requested, then either shows it or reviews and
+ * applies it.
  */
 export async function finishPlan<P extends Plan>(
   app: PlanApp,
@@ -166,8 +168,8 @@ export async function finishPlan<P extends Plan>(
 }
 
 /**
- * Shows the plan, asks for confirmation and applies it. It resumes the plan's unfinished run if there is one, or starts
- * a new run.
+ * Shows the plan, asks for confirmation and applies it. It resumes the plan's unfinished run if there is one,
+ * or starts a new run.
  */
 export async function applyPlan<P extends Plan>(
   app: PlanApp,
@@ -230,7 +232,8 @@ export async function runPlan<P extends Plan>(
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
   const finish = () => (finished ??= run.finish(outcome));
-  // Register this before any step runs, so that an interrupt also ends the run in the journal and releases the lock.
+  // Register this before any step runs, so that an interrupt also ends the run in the journal and releases
+  // the lock.
   app.defer(finish);
   let applied: Applied;
   let earlier: readonly StepReport[] = [];
@@ -254,8 +257,8 @@ export async function runPlan<P extends Plan>(
 }
 
 /**
- * If the plan filled a MetaStore other than the configured one, points the suggested commands at it. They would
- * otherwise use the old one.
+ * If the plan filled a MetaStore other than the configured one, points the suggested commands at it. They
+ * would otherwise use the old one.
  */
 function textAfter(
   { text, next = nextCommand('assess') }: Applied,
@@ -264,7 +267,9 @@ function textAfter(
   if (into === undefined) return { text, next };
   const flags = { cluster: [['--metastore', into] as const], playbooks: [] };
   return {
-    text: `${pasteable(text, flags)}\nThe logs are now in ${into}. Set it as the MetaStore in the configuration of this machine and of every client.`,
+    text:
+      `${pasteable(text, flags)}\nThe logs are now in ${into}. ` +
+      'Set it as the MetaStore in the configuration of this machine and of every client.',
     next: pasteable(adviceText(next), flags),
   };
 }
@@ -299,7 +304,10 @@ async function openDeps<P extends Plan>(
   return parts as DepsFor<P>;
 }
 
-/** Adapts the journal if an earlier release made the run's plan, because that release may also have begun the run. */
+/**
+ * Adapts the journal if an earlier release made the run's plan, because that release may also have begun the
+ * run.
+ */
 async function journalFor(
   runs: RunStore,
   { earlier }: SavedPlan,
@@ -324,7 +332,8 @@ function showPlan<P extends Plan>(
   kind: PlanKind<P>,
 ): void {
   assertSameCluster(connection, plan);
-  // A plan that an earlier release saved lists the steps of that release. The operator must see those that will be run now.
+  // A plan that an earlier release saved lists the steps of that release. The operator must see those that
+  // will be run now.
   const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;
   app.reporter.note(kind.text({ ...plan, actions }, app.out));
   if (earlier?.obsolete === undefined) return;
@@ -339,6 +348,8 @@ function showPlan<P extends Plan>(
 function assertSameCluster({ engine, config }: AnyConnection, plan: Plan): void {
   if (isOfCluster(config, plan.cluster) && (engine === 'restate') === isRestatePlan(plan)) return;
   throw refusal('E_WRONG_CLUSTER', {
-    message: `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
+    message:
+      `The plan is for cluster ${plan.cluster.name} (${plan.cluster.id}), but the configuration ` +
+      `describes ${config.cluster.name} (${clusterIdIn(config) ?? 'fingerprint unknown'}).`,
   });
 }

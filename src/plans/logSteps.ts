@@ -1,4 +1,7 @@
-/** The names of the steps that a plan runs once for each log. Plans and journals store them, so they must not change. */
+/**
+ * The names of the steps that a plan runs once for each log. Plans and journals store them, so they must not
+ * change.
+ */
 
 /** A short description of each action, for plans with too many logs to describe each step in full. */
 const BRIEFS: Readonly<Record<string, string>> = {

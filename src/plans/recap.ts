@@ -5,7 +5,10 @@ import { listOf, momentText } from '../core/text.ts';
 import type { Decision } from './plan.ts';
 import { ranges } from './text.ts';
 
-/** The lines that repeat a plan's verdict and loss above the confirmation prompt, because a long plan scrolls away. */
+/**
+ * The lines that repeat a plan's verdict and loss above the confirmation prompt, because a long plan scrolls
+ * away.
+ */
 
 interface JudgedLog {
   readonly logId: string;

@@ -6,14 +6,18 @@ import { type Draft, hasWork, type Plan, type PlanAction, withPlanId } from './p
 import type { Journal } from './runs/journal.ts';
 
 /**
- * One step of an apply. A plan prints the same list of steps that the apply runs, so the operator consents to everything that
- * can happen. A step must be idempotent: if a run is killed in the middle of it, the resumed run repeats it.
+ * One step of an apply. A plan prints the same list of steps that the apply runs, so the operator consents to
+ * everything that can happen. A step must be idempotent: if a run is killed in the middle of it, the resumed
+ * run repeats it.
  */
 export interface Step<Context> {
   /** Unique within a run, and stored in journals, so it must not change between releases. */
   readonly name: string;
   readonly describe: string;
-  /** The step changes neither the cluster nor a repository, so an error after it may still say that nothing was changed. */
+  /**
+   * The step changes neither the cluster nor a repository, so an error after it may still say that nothing
+   * was changed.
+   */
   readonly isReadOnly?: true;
   /** Decides at run time whether the step is run. The plan marks such a step "if needed". */
   readonly isNeeded?: (context: Context) => boolean;
@@ -44,7 +48,10 @@ interface Journaled {
   readonly journal: Journal;
 }
 
-/** A value that one step produces for later ones. A resumed run reads it from the journal. If several steps set it, the last one counts. */
+/**
+ * A value that one step produces for later ones. A resumed run reads it from the journal. If several steps
+ * set it, the last one counts.
+ */
 export class StepResult<T> {
   readonly schema: { parse(stored: unknown): T };
   /** `undefined` until a step has set it. */
@@ -98,7 +105,10 @@ export function planner<Args extends unknown[], P extends Plan>(
   return (...args) => completePlan(draft(...args), listSteps);
 }
 
-/** Runs a procedure. A step that is not in its list is refused before it begins, even if a group tries to run it. */
+/**
+ * Runs a procedure. A step that is not in its list is refused before it begins, even if a group tries to run
+ * it.
+ */
 export async function runProcedure<Context extends Journaled, Result>(
   { steps, result }: Procedure<Context, Result>,
   context: Context,
@@ -108,7 +118,9 @@ export async function runProcedure<Context extends Journaled, Result>(
   const step: Journal['step'] = async (name, run, decode) => {
     if (shown.has(name)) return await journal.step(name, run, decode);
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `The step "${name}" has become necessary, but the reviewed plan does not list it. It was not run; the steps before it were.`,
+      message:
+        `The step "${name}" has become necessary, but the reviewed plan does not list it. ` +
+        'It was not run; the steps before it were.',
       hint: 'Plan again.',
     });
   };
@@ -168,7 +180,10 @@ export function ifNeeded<Context>(
   }));
 }
 
-/** The first step of a plan that may be applied long after it was made. `run` throws if the plan no longer holds. */
+/**
+ * The first step of a plan that may be applied long after it was made. `run` throws if the plan no longer
+ * holds.
+ */
 export function checkStep<Context>(
   run: Step<Context>['run'],
   describe = 'Check that nothing has changed since the plan was made.',

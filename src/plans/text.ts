@@ -30,7 +30,10 @@ export function anyOfText(sets: readonly (readonly string[])[]): string {
   return sets.map((set) => set.join('+')).join(', or ');
 }
 
-/** `100 to 120`, with an inclusive start and an exclusive end as everywhere, or `from 120 on` if the end is unknown. */
+/**
+ * `100 to 120`, with an inclusive start and an exclusive end as everywhere, or `from 120 on` if the end is
+ * unknown.
+ */
 export function interval({ from, to }: Interval): string {
   return to === undefined ? `from ${from} on` : `${from} to ${to}`;
 }
@@ -59,13 +62,14 @@ export function nodesetText(nodeset: readonly NodesetMember[], durability?: Dura
 }
 
 /**
- * The assumption that a plan makes when it uses an unsigned repository. Empty if only objects signed by trusted keys
- * are read.
+ * The assumption that a plan makes when it uses an unsigned repository. Empty if only objects signed by
+ * trusted keys are read.
  */
 export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean }): string[] {
   return listOf(
     !isSigned &&
-      'Only authorized writers have written to the repository. It is unsigned, so this cannot be checked; `vlog-dr keys create` enables signing.',
+      'Only authorized writers have written to the repository. ' +
+        'It is unsigned, so this cannot be checked; `vlog-dr keys create` enables signing.',
   );
 }
 
@@ -183,7 +187,10 @@ export function settleText(sets: readonly (readonly string[])[]): string {
   return sets.length === 0 ? '' : ` To resolve this, bring back any of these: ${anyOfText(sets)}.`;
 }
 
-/** Describes a long chain. Each run of segments for which `isHidden` holds becomes one line, but both ends are shown. */
+/**
+ * Describes a long chain. Each run of segments for which `isHidden` holds becomes one line, but both ends are
+ * shown.
+ */
 export function elideSegments<T>(
   segments: readonly T[],
   isHidden: (segment: T) => boolean,

@@ -94,8 +94,8 @@ type Created =
   | { readonly outcome: 'exists'; readonly bytes: Uint8Array };
 
 /**
- * A create-if-absent with a definite outcome: if the response is lost, it reads the object to find out who wrote it.
- * Throws `PortError` if the repository is unreachable.
+ * A create-if-absent with a definite outcome: if the response is lost, it reads the object to find out who
+ * wrote it. Throws `PortError` if the repository is unreachable.
  */
 export async function createObject(repository: Repository, key: string, bytes: Uint8Array): Promise<Created> {
   for (let tries = 1; ; tries += 1) {
@@ -109,7 +109,9 @@ export async function createObject(repository: Repository, key: string, bytes: U
       return sameBytes(there, bytes) ? { outcome: 'created' } : { outcome: 'exists', bytes: there };
     if (tries === TRIES)
       throw new DrError('E_REPOSITORY_UNSAFE', {
-        message: `${repository.url} refuses to create ${key} because it exists, but does not return it when it is read. The repository's listings cannot be trusted.`,
+        message:
+          `${repository.url} refuses to create ${key} because it exists, ` +
+          "but does not return it when it is read. The repository's listings cannot be trusted.",
         context: { key },
       });
   }

@@ -41,7 +41,9 @@ export function decodeIdentity(bytes: Uint8Array) {
 function identityIn({ url }: Repository, found: ReturnType<typeof decodeIdentity>): string {
   if (found.ok) return found.value.repositoryId;
   throw new DrError('E_BAD_SNAPSHOT', {
-    message: `Cannot read ${REPOSITORY_KEY} in ${url}. ${found.problem} Cannot confirm that this is the repository that the cluster uses.`,
+    message:
+      `Cannot read ${REPOSITORY_KEY} in ${url}. ` +
+      `${found.problem} Cannot confirm that this is the repository that the cluster uses.`,
   });
 }
 
@@ -74,7 +76,10 @@ export async function saveConfig(writer: SnapshotWriter, text: string): Promise<
   return 'saved';
 }
 
-/** Lists the clusters that have objects in the repository, for an operator who has lost everything but its address. */
+/**
+ * Lists the clusters that have objects in the repository, for an operator who has lost everything but its
+ * address.
+ */
 export async function clustersIn(repository: Repository): Promise<ClusterId[]> {
   const ids = await listed(repository, CLUSTERS_PREFIX, (key) => key.split('/')[1]);
   return [...new Set(ids)].map(clusterId);

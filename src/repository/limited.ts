@@ -3,8 +3,8 @@ import { type Clock, withMethods } from '../system/ports.ts';
 import type { Repository, RepositoryGuarantees } from './repository.ts';
 
 /**
- * Wraps a repository so that at most `most` reads and writes of objects run at once. A request that waits here has not
- * started its timeout, whereas one that waits for a connection of the storage client has.
+ * Wraps a repository so that at most `most` reads and writes of objects run at once. A request that waits
+ * here has not started its timeout, whereas one that waits for a connection of the storage client has.
  */
 export function limitRequests(repository: Repository, most: number): Repository {
   const turns = new Semaphore(most);
@@ -12,8 +12,8 @@ export function limitRequests(repository: Repository, most: number): Repository 
     get: (key) => turns.take(() => repository.get(key)),
     putIfAbsent: (...args) => turns.take(() => repository.putIfAbsent(...args)),
     async *list(prefix) {
-      // Hold a concurrency slot only for the first key, and release it before yielding: the caller may need a slot to
-      // process a key.
+      // Hold a concurrency slot only for the first key, and release it before yielding: the caller may need a
+      // slot to process a key.
       const keys = repository.list(prefix)[Symbol.asyncIterator]();
       try {
         for (let key = await turns.take(() => keys.next()); key.done !== true; key = await keys.next())
@@ -26,8 +26,9 @@ export function limitRequests(repository: Repository, most: number): Repository 
 }
 
 /**
- * Wraps a repository so that a successful probe is reused for `forMs`. A probe writes objects, which stay forever if
- * objects are locked. A failed probe is not reused, so a repository that recovers is noticed at once.
+ * Wraps a repository so that a successful probe is reused for `forMs`. A probe writes objects, which stay
+ * forever if objects are locked. A failed probe is not reused, so a repository that recovers is noticed at
+ * once.
  */
 export function limitProbes(repository: Repository, clock: Pick<Clock, 'now'>, forMs: number): Repository {
   let last: { readonly guarantees: RepositoryGuarantees; readonly at: number } | undefined;

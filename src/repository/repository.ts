@@ -4,16 +4,16 @@ import { capital } from '../core/logNames.ts';
 import { TaskPool } from '../system/concurrency.ts';
 
 /**
- * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative paths of
- * `[A-Za-z0-9._-]` components joined by `/`.
+ * A place for backups: immutable objects under keys. Every call may throw `PortError`. Keys are relative
+ * paths of `[A-Za-z0-9._-]` components joined by `/`.
  */
 export interface Repository {
   /** As the user wrote it, without credentials. */
   readonly url: string;
 
   /**
-   * Present if the repository returns only objects that a trusted key signed. If it is absent, anyone with write access
-   * could have forged anything that is read.
+   * Present if the repository returns only objects that a trusted key signed. If it is absent, anyone with
+   * write access could have forged anything that is read.
    */
   readonly signed?: { readonly passedOver: readonly PassedOver[] };
 
@@ -21,19 +21,22 @@ export interface Repository {
   readonly locks?: Locks | undefined;
 
   /**
-   * Writes the object if and only if the key does not exist, and resolves once it is durable. It is idempotent for the
-   * same bytes: a retry that finds its own first attempt returns `exists`. Throws `outcomeUnknown` if the write may
-   * have happened. `probe` tests whether the storage engine really enforces "if absent". `digest` is the SHA-256 of the
-   * bytes, if the caller already has it.
+   * Writes the object if and only if the key does not exist, and resolves once it is durable. It is
+   * idempotent for the same bytes: a retry that finds its own first attempt returns `exists`. Throws
+   * `outcomeUnknown` if the write may have happened. `probe` tests whether the storage engine really enforces
+   * "if absent". `digest` is the SHA-256 of the bytes, if the caller already has it.
    */
   putIfAbsent(key: string, bytes: Uint8Array, digest?: string): Promise<'created' | 'exists'>;
 
-  /** Writes or overwrites. Only for hints that nothing depends on, and to restore the content of a damaged object. */
+  /**
+   * Writes or overwrites. Only for hints that nothing depends on, and to restore the content of a damaged
+   * object.
+   */
   put(key: string, bytes: Uint8Array): Promise<void>;
 
   /**
-   * Read-after-write consistent. Returns `undefined` if the object does not exist, and throws `corrupt` if it does not
-   * match its signature.
+   * Read-after-write consistent. Returns `undefined` if the object does not exist, and throws `corrupt` if it
+   * does not match its signature.
    */
   get(key: string): Promise<Uint8Array | undefined>;
 
@@ -44,37 +47,42 @@ export interface Repository {
   delete(key: string): Promise<void>;
 
   /**
-   * Tests the guarantees that recovery relies on against this repository: a second `putIfAbsent` is refused, and a
-   * written object can be read and listed. It removes its test objects if it has permission to delete.
+   * Tests the guarantees that recovery relies on against this repository: a second `putIfAbsent` is refused,
+   * and a written object can be read and listed. It removes its test objects if it has permission to delete.
    */
   probe(): Promise<RepositoryGuarantees>;
 
   /**
-   * How often this key was written, if the engine keeps every write (a versioned bucket), and otherwise `undefined`.
-   * More than one write to a create-if-absent key means that the engine let two writers win.
+   * How often this key was written, if the engine keeps every write (a versioned bucket), and otherwise
+   * `undefined`. More than one write to a create-if-absent key means that the engine let two writers win.
    */
   timesWritten?(key: string): Promise<number | undefined>;
 
   /**
-   * When the engine stored the object, by the engine's own clock. A time that the writer reports is only the writer's
-   * claim.
+   * When the engine stored the object, by the engine's own clock. A time that the writer reports is only the
+   * writer's claim.
    */
   storedAt?(key: string): Promise<number | undefined>;
 
   /** Reads a part of an object, if the engine can. Signed and encrypted repositories cannot. */
   getRange?(key: string, range: ByteRange): Promise<Uint8Array | undefined>;
 
-  /** Like `put`, for an object that is too large for memory. Every part but the last must have at least 5 MiB. */
+  /**
+   * Like `put`, for an object that is too large for memory. Every part but the last must have at least 5 MiB.
+   */
   putInParts?(key: string, parts: readonly ObjectPart[]): Promise<void>;
 
   close(): Promise<void>;
 }
 
-/** An object is locked for the retention period when it is written. A later backup that reuses it must extend that lock. */
+/**
+ * An object is locked for the retention period when it is written. A later backup that reuses it must extend
+ * that lock.
+ */
 export interface Locks {
   /**
-   * Locks these objects for at least the retention period plus `LOCK_LEAD_MS` from now. It never shortens a lock, and
-   * skips objects that do not exist.
+   * Locks these objects for at least the retention period plus `LOCK_LEAD_MS` from now. It never shortens a
+   * lock, and skips objects that do not exist.
    */
   extend(keys: readonly string[]): Promise<void>;
 
@@ -82,7 +90,10 @@ export interface Locks {
   isLocked(key: string): Promise<boolean>;
 }
 
-/** A backup that is written within this time after `Locks.extend` does not outlast the locks of the extended objects. */
+/**
+ * A backup that is written within this time after `Locks.extend` does not outlast the locks of the extended
+ * objects.
+ */
 export const LOCK_LEAD_MS: number = 2 * 3_600_000;
 
 /** A part of a large object, which is read only when it is sent. `digest` is its SHA-256. */
@@ -106,8 +117,8 @@ export interface RepositoryGuarantees {
 }
 
 /**
- * Returns the decoded object, the reason why it is unusable, or `undefined` if it does not exist. Damage is returned
- * rather than thrown, so that one object never hides the others.
+ * Returns the decoded object, the reason why it is unusable, or `undefined` if it does not exist. Damage is
+ * returned rather than thrown, so that one object never hides the others.
  */
 export async function readObject<T>(
   repository: Pick<Repository, 'get'>,
@@ -150,7 +161,10 @@ export async function listed<T>(
   return found;
 }
 
-/** Whether text is a key of a repository: components of `[A-Za-z0-9._-]`, none of them only dots, joined by `/`. */
+/**
+ * Whether text is a key of a repository: components of `[A-Za-z0-9._-]`, none of them only dots, joined by
+ * `/`.
+ */
 export function isRepositoryKey(key: string): boolean {
   return (
     key.length <= 512 && key.split('/').every((part) => /^[A-Za-z0-9._-]+$/.test(part) && !/^\.+$/.test(part))
@@ -162,26 +176,27 @@ export function assertRepositoryKey(key: string): void {
 }
 
 /**
- * How many writers race for one key, and how many races are run. Versioned buckets get more races, because they are
- * known to allow several winners, and on a busy machine writers that start together can still arrive one by one.
+ * How many writers race for one key, and how many races are run. Versioned buckets get more races, because
+ * they are known to allow several winners, and on a busy machine writers that start together can still arrive
+ * one by one.
  */
 const WRITERS = 8;
 const RACES = 3;
 const RACES_WITH_VERSIONS = 12;
 
 /**
- * Tests the guarantees that recovery relies on, against the repository that it will use. Some servers overwrite an
- * existing object, but only in a versioned bucket. In such a bucket, Ceph 20 refuses a later writer but lets all
- * concurrent writers win. Both cases are therefore tested. The test objects have keys that start with `key`, and are
- * removed if deletion is permitted.
+ * Tests the guarantees that recovery relies on, against the repository that it will use. Some servers
+ * overwrite an existing object, but only in a versioned bucket. In such a bucket, Ceph 20 refuses a later
+ * writer but lets all concurrent writers win. Both cases are therefore tested. The test objects have keys
+ * that start with `key`, and are removed if deletion is permitted.
  */
 export async function probeRepository(repository: Repository, key: string): Promise<RepositoryGuarantees> {
   const { keepsVersions, ...found } = await probeOnce(repository, key);
   const races = keepsVersions ? RACES_WITH_VERSIONS : RACES;
   let createIfAbsent = found.createIfAbsent;
   let won = 0;
-  // A race without a winner proves nothing, so it is repeated: a response was lost, and the retry found its own first
-  // attempt.
+  // A race without a winner proves nothing, so it is repeated: a response was lost, and the retry found its
+  // own first attempt.
   for (let race = 1; race <= 2 * races && won < races && createIfAbsent; race += 1) {
     const outcome = await raceFor(repository, `${key}-${race}`);
     if (outcome === 'one') won += 1;
@@ -243,7 +258,9 @@ function mayNotDelete(error: unknown): void {
   if (!isPortError(error, 'denied')) throw error;
 }
 
-/** Probe objects carry no information, so they are not signed. They must be deleted, so they are not locked. */
+/**
+ * Probe objects carry no information, so they are not signed. They must be deleted, so they are not locked.
+ */
 export function isProbe(key: string): boolean {
   return key.startsWith('probe/');
 }

@@ -37,7 +37,8 @@ const head = {
 const logEnd = { logId: logIdSchema, end: positionSchema };
 
 /**
- * The entries of a native point are in the repository. The manifests list them, and identify each object by its digest.
+ * The entries of a native point are in the repository. The manifests list them, and identify each object by
+ * its digest.
  */
 const nativePointSchema = z.strictObject({
   ...head,
@@ -46,7 +47,10 @@ const nativePointSchema = z.strictObject({
   logs: z.array(
     z.strictObject({
       ...logEnd,
-      /** The first position in the point: the trim point, or the position after a range that an operator gave up. */
+      /**
+       * The first position in the point: the trim point, or the position after a range that an operator gave
+       * up.
+       */
       from: positionSchema,
       /** The chain at that moment. */
       chain: z.strictObject({ generation: generationSchema, version: versionSchema }),
@@ -74,7 +78,8 @@ const restatePointSchema = z.strictObject({
   /** All registers at that moment: chains, nodes, partitions and services. */
   registers: z.record(z.string().min(1).max(512), registerSchema),
   /**
-   * Restate's own newest snapshot of each partition that was complete before that moment. Absent if Restate kept none.
+   * Restate's own newest snapshot of each partition that was complete before that moment. Absent if Restate
+   * kept none.
    */
   partitionSnapshots: z
     .array(
@@ -85,14 +90,15 @@ const restatePointSchema = z.strictObject({
     )
     .exactOptional(),
   /**
-   * The base that holds this point's snapshots and records. It must be kept as long as the point. If it is absent, the
-   * point can only be restored from copies of the volumes.
+   * The base that holds this point's snapshots and records. It must be kept as long as the point. If it is
+   * absent, the point can only be restored from copies of the volumes.
    */
   base: z.strictObject({ id: pointIdSchema, at: z.number().int().min(0) }).exactOptional(),
 });
 
 /**
- * One consistent moment of a whole cluster, for either engine. It is written after everything that it needs is durable.
+ * One consistent moment of a whole cluster, for either engine. It is written after everything that it needs
+ * is durable.
  */
 const restorePointSchema = z.discriminatedUnion('engine', [nativePointSchema, restatePointSchema]);
 

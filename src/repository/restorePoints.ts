@@ -30,7 +30,10 @@ const PREFIX = 'restore-points/';
 const NAMED =
   /^restore-points\/([0-9a-fA-F-]+)\/(\d{16})-([0-9A-Z]{26})(?:-([A-Za-z][A-Za-z0-9._-]*))?\.json$/;
 
-/** Identifies a cluster within a repository: the id of a native cluster, or the fingerprint of a Restate cluster. */
+/**
+ * Identifies a cluster within a repository: the id of a native cluster, or the fingerprint of a Restate
+ * cluster.
+ */
 type PointCluster = RestorePoint['cluster'];
 
 export function clusterKey(cluster: PointCluster): string {
@@ -38,9 +41,10 @@ export function clusterKey(cluster: PointCluster): string {
 }
 
 /**
- * The restore points of a repository. They have their own prefix, separate from their cluster's data, so that an
- * operator who has lost everything but the repository finds them with one short listing. The objects are immutable and
- * written with create-if-absent, and each is read back before it counts as written. Calls may throw `PortError`.
+ * The restore points of a repository. They have their own prefix, separate from their cluster's data, so that
+ * an operator who has lost everything but the repository finds them with one short listing. The objects are
+ * immutable and written with create-if-absent, and each is read back before it counts as written. Calls may
+ * throw `PortError`.
  */
 export class RestorePoints {
   readonly repository: Repository;
@@ -50,9 +54,9 @@ export class RestorePoints {
   }
 
   /**
-   * The point is durable when this resolves. The caller must first make everything that the point refers to durable.
-   * The point gets a later time than all others of its cluster; otherwise an older point from a clock that was ahead
-   * would remain the latest.
+   * The point is durable when this resolves. The caller must first make everything that the point refers to
+   * durable. The point gets a later time than all others of its cluster; otherwise an older point from a
+   * clock that was ahead would remain the latest.
    */
   async write<P extends NewPoint>(made: P): Promise<P> {
     await this.#lockData(made);
@@ -60,7 +64,9 @@ export class RestorePoints {
     const point = { ...made, at: Math.max(made.at, (newest?.at ?? 0) + 1) };
     const document = withDigest(point);
     const name = point.name === undefined ? '' : `-${point.name}`;
-    const key = `${PREFIX}${clusterKey(point.cluster)}/${String(point.at).padStart(TIME_DIGITS, '0')}-${point.id}${name}.json`;
+    const key =
+      `${PREFIX}${clusterKey(point.cluster)}/${String(point.at).padStart(TIME_DIGITS, '0')}-${point.id}` +
+      `${name}.json`;
     await createObject(this.repository, key, encodeDocument(document));
     const ref = parseRef(key);
     if (ref === undefined) throw new Error(`${key} is not a valid restore point key`);
@@ -90,8 +96,8 @@ export class RestorePoints {
   }
 
   /**
-   * Selects a point as `pickPoint` does. Throws if there is none, if it is damaged, or if a point of another cluster
-   * also matches.
+   * Selects a point as `pickPoint` does. Throws if there is none, if it is damaged, or if a point of another
+   * cluster also matches.
    */
   async find(wanted: string, cluster?: string): Promise<RestorePoint> {
     const refs = await this.list(cluster);
@@ -101,19 +107,27 @@ export class RestorePoints {
     if (!ref.id.startsWith(wanted.toUpperCase()) && pickPoint(others, wanted) !== undefined)
       throw refusal('E_USAGE', {
         message: `Several clusters have restore points in ${this.repository.url}, so ${wanted} is ambiguous.`,
-        hint: 'Select the restore point by its id. `vlog-dr restore-point list` shows the cluster of each one.',
+        hint:
+          'Select the restore point by its id. ' +
+          '`vlog-dr restore-point list` shows the cluster of each one.',
       });
     const item = await this.read(ref);
     if ('point' in item) return item.point;
     throw bad(this.repository, ref, item.problem);
   }
 
-  /** Deletes a point. Idempotent. The objects that the point refers to are kept, because other points may need them. */
+  /**
+   * Deletes a point. Idempotent. The objects that the point refers to are kept, because other points may need
+   * them.
+   */
   async remove(ref: PointRef): Promise<void> {
     await this.repository.delete(ref.key);
   }
 
-  /** A point must not stay locked for longer than the objects that it needs, most of which earlier backups wrote. */
+  /**
+   * A point must not stay locked for longer than the objects that it needs, most of which earlier backups
+   * wrote.
+   */
   async #lockData(point: NewPoint): Promise<void> {
     const { repository } = this;
     if (point.engine === 'native') return await lockPointData(repository, point);
@@ -124,8 +138,8 @@ export class RestorePoints {
 }
 
 /**
- * Selects a point by id, id prefix or name. A name selects the newest point with that name, and `latest` the newest of
- * all. `refs` must be sorted oldest first.
+ * Selects a point by id, id prefix or name. A name selects the newest point with that name, and `latest` the
+ * newest of all. `refs` must be sorted oldest first.
  */
 export function pickPoint(refs: readonly PointRef[], wanted: string): PointRef | undefined {
   if (wanted === 'latest') return refs.at(-1);

@@ -55,8 +55,9 @@ export function listRetentionKeys(repository: Repository, cluster: string): Prom
 }
 
 /**
- * Reads the policy of the first of these clusters that has one, so that a restored cluster inherits the policy of the
- * cluster that it replaced. It never falls back to an older object, which may hold a shorter retention.
+ * Reads the policy of the first of these clusters that has one, so that a restored cluster inherits the
+ * policy of the cluster that it replaced. It never falls back to an older object, which may hold a shorter
+ * retention.
  */
 export async function readRetention(
   repository: Repository,
@@ -76,7 +77,10 @@ async function readPolicy(repository: Repository, key: string): Promise<StoredRe
   return { policy: {}, damage: { key, problem } };
 }
 
-/** Stores a changed policy for the first of these clusters, unless the change has no effect. Returns the new policy. */
+/**
+ * Stores a changed policy for the first of these clusters, unless the change has no effect. Returns the new
+ * policy.
+ */
 export async function updateRetention(
   repository: Repository,
   clusters: readonly [string, ...string[]],
@@ -100,9 +104,10 @@ export async function updateRetention(
 }
 
 /**
- * Returns the time from which the ages of these backups are counted: that of the newest one. A clock that is ahead on the
- * pruning machine then deletes nothing extra, and neither does the time that passes after backups have stopped. The
- * store's own date of that backup limits the damage if the clock of its writer was ahead too.
+ * Returns the time from which the ages of these backups are counted: that of the newest one. A clock that is
+ * ahead on the pruning machine then deletes nothing extra, and neither does the time that passes after
+ * backups have stopped. The store's own date of that backup limits the damage if the clock of its writer was
+ * ahead too.
  */
 export async function findRetentionClock(
   repository: Repository,

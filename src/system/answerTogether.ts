@@ -8,9 +8,9 @@ type AsyncMethod<T> = {
 }[keyof T];
 
 /**
- * Wraps a port so that concurrent calls of these methods return together, when none is left in progress. Callers that
- * entered together then leave together, and their next calls to the servers can share a batch. Otherwise they leave a
- * few at a time, and each group needs its own requests. A single caller never waits.
+ * Wraps a port so that concurrent calls of these methods return together, when none is left in progress.
+ * Callers that entered together then leave together, and their next calls to the servers can share a batch.
+ * Otherwise they leave a few at a time, and each group needs its own requests. A single caller never waits.
  */
 export function answerTogether<T extends object>(
   port: T,

@@ -1,5 +1,6 @@
 /**
- * Starts tasks in order, with a limit on how many run at once. The first failure is thrown after the others have ended.
+ * Starts tasks in order, with a limit on how many run at once. The first failure is thrown after the others
+ * have ended.
  */
 export class TaskPool {
   readonly #most: number;
@@ -28,7 +29,8 @@ export class TaskPool {
   }
 
   /**
-   * Runs `work` on every item in a new pool, and calls `done` after each. The results are in the order of the items.
+   * Runs `work` on every item in a new pool, and calls `done` after each. The results are in the order of the
+   * items.
    */
   static async each<T, R>(
     items: readonly T[],
@@ -73,8 +75,8 @@ export class Semaphore {
 }
 
 /**
- * Yields the results of `work` in the order of the items, with up to `ahead` items in progress. An error is thrown when
- * its item's turn comes, and is ignored if the consumer stops before then.
+ * Yields the results of `work` in the order of the items, with up to `ahead` items in progress. An error is
+ * thrown when its item's turn comes, and is ignored if the consumer stops before then.
  */
 export async function* mapAhead<T, R>(
   items: Iterable<T> | AsyncIterable<T>,

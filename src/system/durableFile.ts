@@ -26,8 +26,8 @@ export function fileFailure(subject: string, error: unknown): unknown {
 const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean }>();
 
 /**
- * Makes the names in a directory durable. Concurrent callers share an fsync, but only one that starts after their call,
- * because an earlier one may have missed their change.
+ * Makes the names in a directory durable. Concurrent callers share an fsync, but only one that starts after
+ * their call, because an earlier one may have missed their change.
  */
 export function syncDirectory(dir: string): Promise<void> {
   const previous = syncs.get(dir);
@@ -55,8 +55,8 @@ export async function fsyncPath(path: string): Promise<void> {
 const OURS = 0o700;
 
 /**
- * Like `mkdir -p`, but makes every new directory durable: a directory lost in a power failure takes its files with it.
- * Node's recursive `mkdir` never returns if a parent exists but accepts no new entries, as in /proc.
+ * Like `mkdir -p`, but makes every new directory durable: a directory lost in a power failure takes its files
+ * with it. Node's recursive `mkdir` never returns if a parent exists but accepts no new entries, as in /proc.
  */
 export async function makeDirectory(dir: string): Promise<void> {
   if (await makeOne(dir)) return;
@@ -109,17 +109,17 @@ async function writeNewFile(path: string, bytes: Content): Promise<void> {
 }
 
 /**
- * Returns the path at which a file is written before it gets its real name. The path is on the same file system, and
- * cannot be mistaken for a stored value.
+ * Returns the path at which a file is written before it gets its real name. The path is on the same file
+ * system, and cannot be mistaken for a stored value.
  */
 export function temporaryName(dir: string): string {
   return `${dir}/.${randomUUID()}.tmp`;
 }
 
 /**
- * Creates a file unless its name exists: write a temporary file, fsync, link, fsync the directory. A crash leaves
- * either the whole file or a temporary one. `linked` is called as soon as the file may be visible to others. After
- * that, a failure leaves it unknown whether the file will persist.
+ * Creates a file unless its name exists: write a temporary file, fsync, link, fsync the directory. A crash
+ * leaves either the whole file or a temporary one. `linked` is called as soon as the file may be visible to
+ * others. After that, a failure leaves it unknown whether the file will persist.
  */
 export async function createFile(
   path: string,
@@ -130,7 +130,8 @@ export async function createFile(
   try {
     await writeNewFile(temporary, bytes);
     const outcome = await linkNew(temporary, path, options.linked);
-    // Sync even if the name existed: its writer may not have made it durable yet, and our caller now relies on it.
+    // Sync even if the name existed: its writer may not have made it durable yet, and our caller now relies
+    // on it.
     await syncDirectory(dirname(path));
     return outcome;
   } finally {

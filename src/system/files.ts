@@ -60,7 +60,8 @@ const LITTLE_BYTES = 1024 ** 3;
 const NO_BYTES = 64 * 1024;
 
 /**
- * Classifies free space. `little`, which merits a warning, is less than 1 GiB or 5% of the total, whichever is smaller.
+ * Classifies free space. `little`, which merits a warning, is less than 1 GiB or 5% of the total, whichever
+ * is smaller.
  */
 export function roomIn({ free, all }: { readonly free: number; readonly all: number }): Room | undefined {
   if (free < NO_BYTES) return 'none';
@@ -74,9 +75,9 @@ export async function roomAt(path: string): Promise<Room | undefined> {
 }
 
 /**
- * Returns a getter that calls `read` again whenever one of the files has changed. Revoking a token or renewing a
- * certificate must take effect without a restart. If the files are unusable (for example, only half of a key pair was
- * replaced), the failure is reported and the previous value stays in use.
+ * Returns a getter that calls `read` again whenever one of the files has changed. Revoking a token or
+ * renewing a certificate must take effect without a restart. If the files are unusable (for example, only
+ * half of a key pair was replaced), the failure is reported and the previous value stays in use.
  */
 export function filesNow<T>(
   files: readonly string[],

@@ -7,8 +7,8 @@ const CHECK_MS = 50;
 let timer: NodeJS.Timeout | undefined;
 
 /**
- * From now on, collects garbage whenever buffers have grown by 20 MiB. V8 by itself lets well over 100 MB of dead buffers
- * pile up, and every large record leaves several behind.
+ * From now on, collects garbage whenever buffers have grown by 20 MiB. V8 by itself lets well over 100 MB of
+ * dead buffers pile up, and every large record leaves several behind.
  */
 export function collectBuffersPromptly(): void {
   if (timer !== undefined) return;

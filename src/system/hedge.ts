@@ -3,7 +3,10 @@ import type { Clock } from './ports.ts';
 /** Without a reason, every abort would create an exception with a stack trace, which is slow. */
 const NO_LONGER_NEEDED = new Error('the timer is no longer needed');
 
-/** Returns the result of `work`, or `undefined` if it takes longer than `ms`. The work continues, and its outcome is dropped. */
+/**
+ * Returns the result of `work`, or `undefined` if it takes longer than `ms`. The work continues, and its
+ * outcome is dropped.
+ */
 export async function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
   const timer = new AbortController();
   const elapsed = clock.sleep(ms, timer.signal).then(
@@ -18,8 +21,9 @@ export async function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>):
 }
 
 /**
- * Starts the attempts in order until one returns true. The next one starts when the previous one returns false or takes
- * longer than `ms`, so one slow server costs little time. Resolves when one has succeeded or all have ended.
+ * Starts the attempts in order until one returns true. The next one starts when the previous one returns
+ * false or takes longer than `ms`, so one slow server costs little time. Resolves when one has succeeded or
+ * all have ended.
  */
 export async function hedge(
   clock: Clock,

@@ -4,7 +4,10 @@ import { makeDirectory } from './durableFile.ts';
 import type { Clock } from './ports.ts';
 import { endProcess, processIn, processState, startInBackground } from './processes.ts';
 
-/** The servers that run on this machine. A directory (`localRunDir`) identifies each one by a file `<name>.json`. */
+/**
+ * The servers that run on this machine. A directory (`localRunDir`) identifies each one by a file
+ * `<name>.json`.
+ */
 export class LocalProcesses {
   readonly #dir: string;
   readonly #clock: Clock;
@@ -24,7 +27,10 @@ export class LocalProcesses {
     return await startInBackground(program, args, { file: this.#file(name), output: this.output(name), env });
   }
 
-  /** Gives the process `graceMs` to exit, then kills it, and resolves when it is gone. This also works on a paused one. */
+  /**
+   * Gives the process `graceMs` to exit, then kills it, and resolves when it is gone. This also works on a
+   * paused one.
+   */
   async stop(name: string, graceMs = 0): Promise<void> {
     const identity = await processIn(this.#file(name));
     if (identity !== undefined) await endProcess(identity, this.#clock, graceMs);

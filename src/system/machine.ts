@@ -46,9 +46,9 @@ export function systemRandom(): Random {
 export const BIN = fileURLToPath(new URL('../../bin/vlog-dr.js', import.meta.url));
 
 /**
- * Starts a watchdog: a vlog-dr command that acts if this process dies. The watchdog waits for its standard input to
- * close, which happens however this process dies. Once the watchdog is ready, this resolves to a function that ends it.
- * It resolves to `undefined` if the watchdog did not start.
+ * Starts a watchdog: a vlog-dr command that acts if this process dies. The watchdog waits for its standard
+ * input to close, which happens however this process dies. Once the watchdog is ready, this resolves to a
+ * function that ends it. It resolves to `undefined` if the watchdog did not start.
  */
 export async function startWatchdog(
   command: readonly string[],

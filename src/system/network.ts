@@ -19,16 +19,18 @@ export function isOverheard(url: string): boolean {
 }
 
 /**
- * Returns the path of a unix socket address such as `unix:/run/vlog-dr/s1.sock`, or `undefined` for any other address.
+ * Returns the path of a unix socket address such as `unix:/run/vlog-dr/s1.sock`, or `undefined` for any other
+ * address.
  */
 export function parseSocketPath(url: string): string | undefined {
   return /^unix:(?:\/\/)?(\/[^?#]+)$/.exec(url)?.[1];
 }
 
 /**
- * The error codes which guarantee that a request never reached its server, and so had no effect. After any other
- * failure without a response, the outcome is unknown. A wrong code in this list would report a successful
- * compare-and-set as failed. `UND_ERR_DESTROYED` is not listed, because requests in flight also fail with it.
+ * The error codes which guarantee that a request never reached its server, and so had no effect. After any
+ * other failure without a response, the outcome is unknown. A wrong code in this list would report a
+ * successful compare-and-set as failed. `UND_ERR_DESTROYED` is not listed, because requests in flight also
+ * fail with it.
  */
 export const NOT_SENT: readonly string[] = [
   'ECONNREFUSED',
@@ -47,7 +49,8 @@ export const NOT_SENT: readonly string[] = [
 const MEANINGS: readonly (readonly [RegExp, string])[] = [
   [
     /^CERT_HAS_EXPIRED$/,
-    "its certificate has expired, or this machine's clock is ahead: renew the certificate, or correct the clock",
+    "its certificate has expired, or this machine's clock is ahead: renew the certificate, " +
+      'or correct the clock',
   ],
   [
     /^CERT_NOT_YET_VALID$/,
@@ -66,15 +69,18 @@ const MEANINGS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Explains why we or the server refused the TLS connection, or returns `undefined` for any other failure. A server
- * rejects our certificate before it reads the request, so the request had no effect.
+ * Explains why we or the server refused the TLS connection, or returns `undefined` for any other failure. A
+ * server rejects our certificate before it reads the request, so the request had no effect.
  */
 export function tlsFailure(codes: readonly string[]): string | undefined {
   for (const [pattern, meaning] of MEANINGS) if (codes.some((code) => pattern.test(code))) return meaning;
   return undefined;
 }
 
-/** Collects all codes in an error. A connection that was tried at several addresses fails with one error for each. */
+/**
+ * Collects all codes in an error. A connection that was tried at several addresses fails with one error for
+ * each.
+ */
 export function errorCodes(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   const own = 'code' in error ? [String(error.code)] : [];
@@ -88,8 +94,9 @@ const TRIES = 1_000;
 const CLAIMED_MS = 3_600_000;
 
 /**
- * Finds ports that are free now. Each is held until all are found, so that they are distinct. They are below the
- * kernel's range for outgoing connections, which could otherwise take the port of a server that is briefly down.
+ * Finds ports that are free now. Each is held until all are found, so that they are distinct. They are below
+ * the kernel's range for outgoing connections, which could otherwise take the port of a server that is
+ * briefly down.
  */
 export async function freePorts(count: number): Promise<number[]> {
   const below = await firstOutgoingPort();
@@ -118,7 +125,10 @@ export async function sharePortClaims(dir: string): Promise<void> {
   await symlink(join(tmpdir(), PORT_CLAIMS), join(dir, PORT_CLAIMS));
 }
 
-/** Reserves a port. All processes of this user share the reservations, as one file for each recently allocated port. */
+/**
+ * Reserves a port. All processes of this user share the reservations, as one file for each recently allocated
+ * port.
+ */
 async function claim(port: number): Promise<boolean> {
   const claims = join(tmpdir(), PORT_CLAIMS);
   const file = join(claims, String(port));
@@ -129,7 +139,9 @@ async function claim(port: number): Promise<boolean> {
   return await succeeds(writeFile(file, '', { flag: 'wx' }));
 }
 
-/** Falls back to Linux's default on other systems, and if the configured range leaves too few ports below it. */
+/**
+ * Falls back to Linux's default on other systems, and if the configured range leaves too few ports below it.
+ */
 async function firstOutgoingPort(): Promise<number> {
   const text = await readFile('/proc/sys/net/ipv4/ip_local_port_range', 'utf8').catch(() => '');
   const first = Number(text.trim().split(/\s+/)[0]);

@@ -2,7 +2,9 @@
 export interface Clock {
   /** Milliseconds since 1970. May jump; never used to order events. */
   now(): number;
-  /** Milliseconds since an arbitrary moment. It does not jump. A clock whose `now` never jumps may omit it. */
+  /**
+   * Milliseconds since an arbitrary moment. It does not jump. A clock whose `now` never jumps may omit it.
+   */
   monotonic?(): number;
   /** Resolves after `ms`, or rejects with the signal's reason as soon as it is aborted. */
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
@@ -85,7 +87,8 @@ export type GuidedReply =
   | { readonly kind: 'stop' };
 
 /**
- * Asks the operator questions, but only in an interactive session. Otherwise a command names the flag to pass instead.
+ * Asks the operator questions, but only in an interactive session. Otherwise a command names the flag to pass
+ * instead.
  */
 export interface Prompter {
   /** True if stdin is a terminal and neither `--no-input` nor `CI` is set. */
@@ -110,8 +113,8 @@ export interface Metric {
 }
 
 /**
- * Returns `port` with some methods replaced. The other methods are defined on its class and use its private state, so
- * they are bound to it instead of copied.
+ * Returns `port` with some methods replaced. The other methods are defined on its class and use its private
+ * state, so they are bound to it instead of copied.
  */
 export function withMethods<T extends object>(port: T, methods: Partial<T>): T {
   return new Proxy(port, {

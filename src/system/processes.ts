@@ -11,8 +11,8 @@ import type { Clock } from './ports.ts';
 import { pollUntil } from './retry.ts';
 
 /**
- * Identifies exactly one process. A pid alone is not enough: it is eventually reused, and the new process must not be
- * killed or mistaken for the holder of a lock.
+ * Identifies exactly one process. A pid alone is not enough: it is eventually reused, and the new process
+ * must not be killed or mistaken for the holder of a lock.
  */
 export const processIdentitySchema = z.strictObject({
   pid: z.number().int().min(1),
@@ -56,7 +56,8 @@ export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
 }
 
 /**
- * Returns the fields from the state onward. The command name before them is in parentheses and may contain anything.
+ * Returns the fields from the state onward. The command name before them is in parentheses and may contain
+ * anything.
  */
 async function procStat(pid: number): Promise<string[]> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
@@ -71,7 +72,8 @@ async function startFromProc(pid: number): Promise<string | undefined> {
     ]);
     const [state] = fields;
     const [threads, ticks] = [Number(fields[17]), fields[19]];
-    // A zombie has exited but has not been reaped. Its sockets stay open while another of its threads remains.
+    // A zombie has exited but has not been reaped. Its sockets stay open while another of its threads
+    // remains.
     const hasEnded = state === 'Z' && threads <= 1;
     return hasEnded || ticks === undefined ? undefined : `${bootId.trim()}:${ticks}`;
   } catch {
@@ -99,8 +101,8 @@ export async function programInPath(name: string): Promise<string | undefined> {
 type Environment = Pick<SpawnOptions, 'env' | 'cwd'>;
 
 /**
- * Starts a program in its own session, so that it outlives this process and its terminal. Writes the process's identity
- * to `file`, and appends its output to `output`. Returns false if it exited immediately.
+ * Starts a program in its own session, so that it outlives this process and its terminal. Writes the
+ * process's identity to `file`, and appends its output to `output`. Returns false if it exited immediately.
  */
 export async function startInBackground(
   program: string,
@@ -128,7 +130,8 @@ export async function processIn(file: string): Promise<ProcessIdentity | undefin
 
 /** Sends a signal, and returns whether the process existed. Signal 0 only checks that it exists. */
 export async function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals | 0): Promise<boolean> {
-  // Do not use `isAlive` here: the pid of a process on another machine belongs to an unrelated process on this one.
+  // Do not use `isAlive` here: the pid of a process on another machine belongs to an unrelated process on
+  // this one.
   if ((await identifyProcess(identity.pid))?.startedAt !== identity.startedAt) return false;
   try {
     return process.kill(identity.pid, signal);

@@ -14,7 +14,10 @@ interface Work {
   readonly unit: 'bytes' | 'records';
 }
 
-/** Runs `work` as a stage that shows the amount done and the rate. `work` reports each amount that it completes. */
+/**
+ * Runs `work` as a stage that shows the amount done and the rate. `work` reports each amount that it
+ * completes.
+ */
 export async function withProgress<T>(
   { reporter, clock }: { readonly reporter: Pick<Reporter, 'stage'>; readonly clock: Clock },
   { title, total, unit }: Work,

@@ -31,9 +31,9 @@ const LINE_LENGTH = 300;
 const GRACE_MS = 10_000;
 
 /**
- * Runs a program in its own process group, with its own temporary directory. Both are removed when the program ends,
- * so even a program that was killed leaves no server and no data behind. The output goes to a file instead of a pipe,
- * so that the program can finish and clean up if this process is killed.
+ * Runs a program in its own process group, with its own temporary directory. Both are removed when the
+ * program ends, so even a program that was killed leaves no server and no data behind. The output goes to a
+ * file instead of a pipe, so that the program can finish and clean up if this process is killed.
  */
 export async function runSubprocess(launch: Subprocess): Promise<Exited> {
   let dir: string | undefined;

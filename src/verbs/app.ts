@@ -4,23 +4,29 @@ import type { Connection } from '../engines/connection.ts';
 import type { PlanApp } from '../plans/flow.ts';
 import type { RunStore } from '../plans/runs/store.ts';
 
-/** All the dependencies that a command can receive. Only the commands that run other commands need all of them. */
+/**
+ * All the dependencies that a command can receive. Only the commands that run other commands need all of
+ * them.
+ */
 export interface App extends PlanApp, Endpoints, Servers {
   /** For commands that list or run others. */
   readonly commandTable: CommandTable<App>;
-  /** Like `connect`, but uses this file regardless of the command line. For clusters that vlog-dr created itself. */
+  /**
+   * Like `connect`, but uses this file regardless of the command line. For clusters that vlog-dr created
+   * itself.
+   */
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
   /**
-   * The store of playbook runs. It is separate from the store of command runs, because a playbook holds that store's
-   * lock while it applies a plan.
+   * The store of playbook runs. It is separate from the store of command runs, because a playbook holds that
+   * store's lock while it applies a plan.
    */
   playbookRuns(config: AnyConfig): RunStore;
   /** The directory of the playbooks that come with the program. */
   readonly shippedPlaybooks: string;
   /**
-   * Creates the app for a command that runs inside this one. `cleanUp` closes what the inner command opened, and also
-   * runs when the outer command ends. `alone` means that the inner command runs on a cluster that vlog-dr created
-   * itself, so the environment's settings do not apply.
+   * Creates the app for a command that runs inside this one. `cleanUp` closes what the inner command opened,
+   * and also runs when the outer command ends. `alone` means that the inner command runs on a cluster that
+   * vlog-dr created itself, so the environment's settings do not apply.
    */
   within(
     values: Readonly<Record<string, unknown>>,

@@ -94,7 +94,9 @@ const KINDS: Kinds = {
   'empty-nodes': async () => (await import('./empty-nodes/apply.ts')).emptyNodesKind,
 };
 
-/** Loads the kind of a plan. The cast is needed because a lookup by value loses the per-kind types of `KINDS`. */
+/**
+ * Loads the kind of a plan. The cast is needed because a lookup by value loses the per-kind types of `KINDS`.
+ */
 export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P>> {
   const kind = await KINDS[plan.kind === 'several-logs' ? plan.command : plan.kind]();
   return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<P>;

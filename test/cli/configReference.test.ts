@@ -40,8 +40,8 @@ interface Schema {
 }
 
 /**
- * Returns one row for each documented key, followed by the rows of its nested keys. Undocumented keys are listed in
- * their parent's row.
+ * Returns one row for each documented key, followed by the rows of its nested keys. Undocumented keys are
+ * listed in their parent's row.
  */
 function rows(schema: Schema, path = ''): string[] {
   const variants = schema.oneOf ?? schema.anyOf;

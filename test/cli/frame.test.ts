@@ -190,10 +190,13 @@ test.each(['bash', 'zsh', 'fish'])('completion for %s names every command', asyn
 
 test('bash completes commands, flags and the names of existing objects', async () => {
   const { stdout } = await runMain(['completion', 'bash']);
-  // This stub replaces the program that the script calls. It prints the requested kind of name, and two sample names.
+  // This stub replaces the program that the script calls. It prints the requested kind of name, and two
+  // sample names.
   const program = 'vlog-dr() { [[ "$*" == "completion names "* ]] && echo "$3 1:2-3:4 1:2-3:5"; }';
   const complete = (line: string) => {
-    const script = `${stdout}\n${program}\nCOMP_LINE='${line}'; COMP_POINT=\${#COMP_LINE}; _vlog_dr; echo "\${COMPREPLY[@]}"`;
+    const script =
+      `${stdout}\n${program}\nCOMP_LINE='${line}'; COMP_POINT=\${#COMP_LINE}; ` +
+      `_vlog_dr; echo "\${COMPREPLY[@]}"`;
     return spawnSync('bash', ['-c', script], { encoding: 'utf8' }).stdout.trim();
   };
   expect(complete('vlog-dr sandbox l')).toBe('load lose-metastore');

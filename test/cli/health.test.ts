@@ -7,7 +7,9 @@ import { CliSandbox } from '../support/cli.ts';
 
 type Printed<S extends z.ZodType> = z.input<S>;
 
-/** Takes one cluster of real processes through failure and recovery. Each test depends on the previous one. */
+/**
+ * Takes one cluster of real processes through failure and recovery. Each test depends on the previous one.
+ */
 describe('assess, verify and repair on real processes', () => {
   let sandbox: CliSandbox;
   /** A member of the last loglet that is not the sequencer, so appends continue without it. */
@@ -55,7 +57,9 @@ describe('assess, verify and repair on real processes', () => {
     const { stderr } = await sandbox.must(4, 'retire', victim, '--apply', '--yes');
     expect(stderr).toContain('E_STILL_NEEDED');
     expect(stderr).toContain(
-      `next: Start ${victim}: \`vlog-dr repair --replace ${victim} --apply --config ${sandbox.file('vlog-dr.yaml')}\` copies the entries that only ${victim} holds`,
+      `next: Start ${victim}: ` +
+        `\`vlog-dr repair --replace ${victim} --apply --config ${sandbox.file('vlog-dr.yaml')}\` ` +
+        `copies the entries that only ${victim} holds`,
     );
     expect(stderr).toMatch(/Only if every disk of s\d is destroyed, add --destroyed/);
   });

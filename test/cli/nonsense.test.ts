@@ -36,7 +36,8 @@ async function standing(): Promise<{ version: number; tail: string }> {
 }
 
 /**
- * Runs a command that must fail, and checks that the error matches its schema and the exit code matches the catalogue.
+ * Runs a command that must fail, and checks that the error matches its schema and the exit code matches the
+ * catalogue.
  */
 async function failure(config: string, args: readonly string[], stdin = 'x\n'): Promise<Failure['error']> {
   const place = ['--config', sandbox.file(config)];

@@ -75,7 +75,8 @@ To test one scenario, see \`vlog-dr place --help\`. To check certain losses on e
     };
     await asked(0, ...(await withTolerance('zone: 1')));
     // `minZones: 2` does not guarantee that future nodesets survive the loss of a zone and a server, so this
-    // configuration is refused. The stricter one below is accepted, but the current nodeset was created before it.
+    // configuration is refused. The stricter one below is accepted, but the current nodeset was created
+    // before it.
     const config = await withTolerance('zone: 1, server: 1');
     const refused = await runMain(['place', '--json', ...config]);
     expect(refused.code).toBe(2);

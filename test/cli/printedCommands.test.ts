@@ -7,7 +7,9 @@ import { EXPLAINED, type FindingCode } from '../../src/core/findings/finding.ts'
 import { logId, serverId } from '../../src/core/ids.ts';
 import { commandsIn, mustBePasteable, problemOf } from '../support/printed.ts';
 
-/** The same checks apply to the commands that the program prints during tests: see `test/support/printed.ts`. */
+/**
+ * The same checks apply to the commands that the program prints during tests: see `test/support/printed.ts`.
+ */
 
 const ROOT = new URL('../..', import.meta.url).pathname;
 
@@ -38,8 +40,8 @@ test('every command in the finding and error catalogues parses', () => {
   const hints = Object.values(ERROR_CATALOGUE).flatMap(({ hint }) => commandsIn(hint));
   expect(next.length + hints.length).toBeGreaterThan(40);
   expect(complaints([...next, ...hints])).toEqual([]);
-  // A finding's command is completed with its log and server. A hint is printed unchanged, so it must be ready to
-  // paste.
+  // A finding's command is completed with its log and server. A hint is printed unchanged, so it must be
+  // ready to paste.
   for (const hint of hints) mustBePasteable([], `\`${hint}\``);
 });
 
@@ -69,7 +71,9 @@ test('every command in the playbooks and docs parses', () => {
   expect(wrong).toEqual([]);
 });
 
-/** `vlog-dr` also occurs in prose. Outside backticks, it counts as a command only if a command name follows. */
+/**
+ * `vlog-dr` also occurs in prose. Outside backticks, it counts as a command only if a command name follows.
+ */
 function isTyped(line: string, command: string): boolean {
   // `vlog-dr name\n` is part of a data format, not a command.
   if (command.endsWith('\\n')) return false;

@@ -42,7 +42,8 @@ describe('rebuild-metastore and apply', () => {
     expect(stdout).toMatch(/^Log 1: PROVEN, its register is correct$/m);
     expect(stdout).toMatch(/^Every register is correct: no action is needed\.$/m);
     expect(await json(0, 'rebuild-metastore', '--apply', '--yes')).toMatchObject({ applied: false });
-    // A refusal that concerns many logs suggests `all` in place of the log names, so the flags must accept that value.
+    // A refusal that concerns many logs suggests `all` in place of the log names, so the flags must accept
+    // that value.
     const forced = await json(0, 'force-new-cluster', '--accept-loss', 'all', '--accept-unproven', 'all');
     expect(forced).toMatchObject({ given: ['--accept-loss 1', '--accept-unproven 1'] });
   });
@@ -159,7 +160,8 @@ describe('rebuild-metastore and apply', () => {
     const all = ['s1', 's2', 's3', 's4', 's5'];
     await sandbox.must(0, 'sandbox', 'kill', ...all);
     expect(await refused(5, 'rebuild-metastore', '--from-loglets')).toBe('E_UNREACHABLE');
-    // A data directory is evidence, but it cannot be fenced or sealed, so the end of the chain stays unproven.
+    // A data directory is evidence, but it cannot be fenced or sealed, so the end of the chain stays
+    // unproven.
     const dirs = all.map((id) => sandbox.file('data', id));
     const plan = await json<{ servers: { state: string }[] }>(
       3,

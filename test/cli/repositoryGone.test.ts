@@ -3,8 +3,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CliSandbox } from '../support/cli.ts';
 
 /**
- * The log requires snapshots, its repository is permanently lost, and the servers have restarted since. The log
- * therefore accepts no appends.
+ * The log requires snapshots, its repository is permanently lost, and the servers have restarted since. The
+ * log therefore accepts no appends.
  */
 let sandbox: CliSandbox;
 beforeAll(async () => {

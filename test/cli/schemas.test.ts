@@ -145,9 +145,9 @@ const FAILING: readonly string[] = [
 const FILE_ONLY = process.env.TEST_METASTORE === 'etcd' ? ['sandbox copy-metastore'] : [];
 
 /**
- * Commands that are tested elsewhere: `keys.test.ts` rotates keys, `drill.test.ts` runs drills, `health.test.ts` and
- * `frame.test.ts` start sandboxes, the `playbook` tests run playbooks, and the tests in `restate/` replace Restate
- * nodes. The list also has the commands that run a server or print a script.
+ * Commands that are tested elsewhere: `keys.test.ts` rotates keys, `drill.test.ts` runs drills,
+ * `health.test.ts` and `frame.test.ts` start sandboxes, the `playbook` tests run playbooks, and the tests in
+ * `restate/` replace Restate nodes. The list also has the commands that run a server or print a script.
  */
 const ELSEWHERE = [
   'standby follow',

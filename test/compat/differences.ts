@@ -1,7 +1,7 @@
 /**
- * The cases in which two releases disagree, so that the current code cannot match both. The code follows the later
- * release, and docs/operations/upgrade.md lists each difference. The compatibility tests fail on every breaking change
- * that is not listed here.
+ * The cases in which two releases disagree, so that the current code cannot match both. The code follows the
+ * later release, and docs/operations/upgrade.md lists each difference. The compatibility tests fail on every
+ * breaking change that is not listed here.
  *
  * Do not add to this list to make those tests pass. Restore the old behaviour in `src/compat/` instead.
  */
@@ -24,8 +24,9 @@ const optional = (schema: string, fields: string) =>
   fields.split(' ').map((field) => `${schema} .${field} became optional`);
 
 /**
- * dda11f9d had one schema for each engine, and 3c403f12 has one for both. A field that is always printed for one engine
- * is therefore optional in the schema. `slow/restate.test.ts` checks the real output against the old schemas.
+ * dda11f9d had one schema for each engine, and 3c403f12 has one for both. A field that is always printed for
+ * one engine is therefore optional in the schema. `slow/restate.test.ts` checks the real output against the
+ * old schemas.
  */
 const ONE_SCHEMA_FOR_BOTH_ENGINES = [
   ...optional('assess', 'metaStore.registers partitions snapshotRepository backup.last'),
@@ -88,8 +89,8 @@ export const DIFFERENCES: Readonly<Record<string, readonly string[]>> = {
     'force-new-cluster .rebuild.servers[].state is no longer "foreign"',
     'rebuild-metastore .servers[].state is no longer "foreign"',
     'playbook-show .playbook.afterwards[] may now be object',
-    // This change is a correction: a lost MetaStore is not a problem with the backups. The `register` field still
-    // reports both states.
+    // This change is a correction: a lost MetaStore is not a problem with the backups. The `register` field
+    // still reports both states.
     'backups-verify .logs[].problems[].kind is no longer "lost"',
     'backups-verify .logs[].problems[].kind is no longer "backwards"',
   ],

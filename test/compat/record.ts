@@ -7,7 +7,10 @@ import { Build, CHECKOUT, Operator } from './support/build.ts';
 import * as history from './support/history.ts';
 import * as surface from './support/surface.ts';
 
-/** `npm run record-release -- COMMIT` builds that commit and writes its interface and fixtures to `releases/COMMIT/`. */
+/**
+ * `npm run record-release -- COMMIT` builds that commit and writes its interface and fixtures to
+ * `releases/COMMIT/`.
+ */
 
 const [commit = ''] = process.argv.slice(2);
 if (!/^\w[\w.-]*$/.test(commit)) fail('Usage: npm run record-release -- COMMIT|TAG');
@@ -112,8 +115,8 @@ async function saveStopped(operator: Operator, name: string): Promise<void> {
 }
 
 /**
- * Excludes process ids and locks. They are meaningless on another machine, which would assume that the process holding
- * a lock is still alive.
+ * Excludes process ids and locks. They are meaningless on another machine, which would assume that the
+ * process holding a lock is still alive.
  */
 function isPortable(path: string): boolean {
   return !/^(run|output)\/|\/lock\/|-lock$/.test(path);

@@ -49,7 +49,9 @@ beforeAll(async () => {
 });
 afterAll(() => sandbox.down());
 
-/** `npm test` starts no Restate cluster, so this exporter is given the status that its follower would report. */
+/**
+ * `npm test` starts no Restate cluster, so this exporter is given the status that its follower would report.
+ */
 function listRestateMetrics(): string[] {
   const registers = { versions: new Map([['nodes_config', 1]]), snapshots: 1, failures: 0, savedAt: 0 };
   return listMetrics({ logs: [], alarms: [], metaStore: 'ok', isBackedUp: true, registers }, 0).flatMap(
@@ -69,7 +71,10 @@ function spellings(usage: string): string[][] {
   return [spell(false), spell(true)];
 }
 
-/** Describes what is wrong if the parser rejects a command line, or reads its words differently than the release did. */
+/**
+ * Describes what is wrong if the parser rejects a command line, or reads its words differently than the
+ * release did.
+ */
 function checkCommandLine(command: string[], flag: string[]): string[] {
   const line = [...command, ...flag];
   try {
@@ -176,9 +181,9 @@ describe.each(RELEASES)('the interface of %s', (release) => {
 });
 
 /**
- * A program passes options to the library and receives all other types from it. Options are therefore assigned in one
- * direction, and the other types in the opposite one. Assignability ignores a removed optional member, so the member
- * names are compared as well.
+ * A program passes options to the library and receives all other types from it. Options are therefore
+ * assigned in one direction, and the other types in the opposite one. Assignability ignores a removed
+ * optional member, so the member names are compared as well.
  */
 function writeTypeChecks(types: string): string {
   const lines = ["import type * as Before from './before.js';", "import type * as Now from './now.js';"];

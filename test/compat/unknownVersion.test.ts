@@ -8,7 +8,10 @@ import { encodeRecord } from '../../src/log/server/lmdb/records.ts';
 import { encodeLine } from '../../src/plans/runs/store.ts';
 import { openFixture, startFixture } from './support/fixtures.ts';
 
-/** Intact data from a newer version must be reported as having an unknown version, never as damage or a lost disk. */
+/**
+ * Intact data from a newer version must be reported as having an unknown version, never as damage or a lost
+ * disk.
+ */
 
 const RELEASE = '3c403f12';
 const ADVISES_GIVING_UP = /accept-loss|as lost|format a new|new disk|is damaged/;

@@ -15,7 +15,9 @@ import { slowLinkContract } from './slowLink.ts';
 const bytes = (text: string) => Buffer.from(text);
 const isWrite = ({ method }: IncomingMessage) => method === 'PUT' || method === 'POST';
 
-/** The repository contract, and the behaviour under faults that `BucketRepository` promises for every service. */
+/**
+ * The repository contract, and the behaviour under faults that `BucketRepository` promises for every service.
+ */
 export function bucketContract(name: string, service: () => CloudService): void {
   beforeEach(() => useEnvironment(service().env));
   afterEach(() => void vi.unstubAllEnvs());

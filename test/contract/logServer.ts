@@ -15,8 +15,8 @@ import {
 } from './logServerWorld.ts';
 
 /**
- * The contract tests of the LogServer port. Every driver runs them, including the in-memory one. An ensemble takes no
- * later copies, and runs no sequencer that writes to other stores.
+ * The contract tests of the LogServer port. Every driver runs them, including the in-memory one. An ensemble
+ * takes no later copies, and runs no sequencer that writes to other stores.
  */
 export function logServerContract(
   name: string,

@@ -122,8 +122,8 @@ export function laterCopyContract({ world }: Given): void {
     expect(texts(value(await own.read({ logletId: id, from: 1n, to: 4n })).entries)).toEqual(
       texts(entries(1n, 3n)),
     );
-    // The new start is beyond the entries that the copy holds. A copy cannot have holes, so it restarts at the new
-    // position.
+    // The new start is beyond the entries that the copy holds. A copy cannot have holes, so it restarts at
+    // the new position.
     const anew = value(await own.provisionCopy(GENERATION, { ...copy, from: 4n }));
     expect(anew).toMatchObject({ firstHeld: 4n, localTail: 4n });
     expect(refusal(await own.store({ logletId: id, entries: entries(4n, 5n), knownCommitted: 4n }))).toBe(

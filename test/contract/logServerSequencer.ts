@@ -80,7 +80,8 @@ export function sequencerContract({ world, server }: Given): void {
     const { logletId: id } = await openLoglet(world().servers);
     expect((await server().append(id, payloads('before'))).outcome).toBe('acknowledged');
     await server(1).seal(GENERATION, [id]);
-    // The outcome is `rejected` if the sequencer has already noticed the seal, and `unknown` if this append reveals it.
+    // The outcome is `rejected` if the sequencer has already noticed the seal, and `unknown` if this append
+    // reveals it.
     const after = await server().append(id, payloads('after'));
     expect(after).not.toMatchObject({ outcome: 'acknowledged' });
     if (after.outcome === 'unknown') expect(after.from).toBe(1n);

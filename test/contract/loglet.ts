@@ -88,7 +88,8 @@ export function logletContract(name: string, create: () => Promise<LogletWorld>)
     check('a trim deletes the entries below it and keeps the others', async (world, start) => {
       const { loglet, generation, logId } = world;
       await loglet.append(encode(numbered('e', 9)));
-      // A store deletes only entries that it knows to be committed, and it learns that shortly after the append.
+      // A store deletes only entries that it knows to be committed, and it learns that shortly after the
+      // append.
       let first: Awaited<ReturnType<Loglet['read']>>;
       do {
         await loglet.trim(generation, logId, start + 4n);

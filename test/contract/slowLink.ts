@@ -10,7 +10,10 @@ import { holdTimeOuts, LONG_MS } from '../support/timeOuts.ts';
 
 const MIB = 1024 * 1024;
 
-/** Starts a proxy that passes on at most this many bytes per second in each direction, and returns its address. */
+/**
+ * Starts a proxy that passes on at most this many bytes per second in each direction, and returns its
+ * address.
+ */
 export async function withSlowLink(endpoint: string, bytesPerSecond: number): Promise<string> {
   const target = new URL(endpoint);
   const sockets: Socket[] = [];
@@ -39,7 +42,9 @@ export async function withSlowLink(endpoint: string, bytesPerSecond: number): Pr
   return `http://127.0.0.1:${(proxy.address() as AddressInfo).port}${target.pathname.replace(/\/$/, '')}`;
 }
 
-/** The timeouts and retries that every object store's backend promises. `newBucket` returns an empty bucket. */
+/**
+ * The timeouts and retries that every object store's backend promises. `newBucket` returns an empty bucket.
+ */
 export function slowLinkContract(
   name: string,
   newBucket: () => Promise<BackendOptions & { endpoint: string }>,
@@ -74,7 +79,8 @@ export function slowLinkContract(
           if (fault === undefined) return undefined;
           connections.push(socket);
           vi.setSystemTime(Date.now() + 30_000);
-          // The delay usually lets a download begin. The test also holds if the timeout comes before its headers.
+          // The delay usually lets a download begin. The test also holds if the timeout comes before its
+          // headers.
           setTimeout(timeOuts.runOut, 200);
           return fault;
         });

@@ -3,7 +3,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../support/programs.ts';
 import { type S3, startS3 } from '../support/s3/s3.ts';
 
-// The repository tests are only meaningful if their S3 server behaves like a real one. These tests check that it does.
+// The repository tests are only meaningful if their S3 server behaves like a real one. These tests check that
+// it does.
 describeWith('s3', 'the S3 server that the tests use', () => {
   let s3: S3;
   let client: S3Client;

@@ -1,7 +1,9 @@
 import { parseArgs } from 'node:util';
 import { runSeed } from './run.ts';
 
-/** `npm run simulate:archive -- --seeds 5000` checks many seeds, and `-- --seed 7` prints the story of one. */
+/**
+ * `npm run simulate:archive -- --seeds 5000` checks many seeds, and `-- --seed 7` prints the story of one.
+ */
 const { values } = parseArgs({
   options: {
     seed: { type: 'string' },

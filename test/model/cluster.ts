@@ -28,7 +28,9 @@ export class ModelCluster {
     this.#time = time;
   }
 
-  /** Connects one process. `travel` runs before and after each call, and lets the rest of the world move on. */
+  /**
+   * Connects one process. `travel` runs before and after each call, and lets the rest of the world move on.
+   */
   connect(travel: () => Promise<void>, readTime = this.#readTime): RestateCluster {
     const call =
       <Args extends unknown[], Result>(answer: (...args: Args) => Result) =>
@@ -95,8 +97,8 @@ export class ModelCluster {
   }
 
   /**
-   * Takes a snapshot, whose only file lists the ids of the records that it contains. Like Restate, this keeps the previous
-   * snapshot as the newest unless the new one has a higher LSN. Returns the LSN of the new one.
+   * Takes a snapshot, whose only file lists the ids of the records that it contains. Like Restate, this keeps
+   * the previous snapshot as the newest unless the new one has a higher LSN. Returns the LSN of the new one.
    */
   async snapshot(logId: number): Promise<number> {
     const { records } = this.#truth.log(logId);

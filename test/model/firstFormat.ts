@@ -15,7 +15,10 @@ function withoutEpoch<T extends Progress>({ clockEpoch: _epoch, formerUntil: _fo
   return rest;
 }
 
-/** Rewrites a repository into the first format of bases and archives, which does not say by which clock its times are. */
+/**
+ * Rewrites a repository into the first format of bases and archives, which does not say by which clock its
+ * times are.
+ */
 export async function rewriteInFirstFormat(repository: Repository): Promise<void> {
   for (const key of await keysWith(repository, '/bases/')) {
     const decoded = decodeBase((await repository.get(key)) ?? Buffer.of());

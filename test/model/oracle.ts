@@ -176,7 +176,10 @@ function toText(bytes: Uint8Array | undefined): string {
   return decoded?.ok ? formatJson(decoded.value) : 'nothing';
 }
 
-/** The version must be at least the one that a partition had applied, and must have been registered by the wanted moment. */
+/**
+ * The version must be at least the one that a partition had applied, and must have been registered by the
+ * wanted moment.
+ */
 function findWrongDeployments(
   world: World,
   request: Request,

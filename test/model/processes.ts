@@ -70,7 +70,10 @@ export function backUpOnce(world: World, process: Process): Promise<string> {
   );
 }
 
-/** `restore-point create`, with the shipped copying of snapshots and records. The logs are paused by the model. */
+/**
+ * `restore-point create`, with the shipped copying of snapshots and records. The logs are paused by the
+ * model.
+ */
 export function createPoint(world: World, process: Process): Promise<string> {
   const { connection } = process;
   const { fingerprint, logs } = world.truth.line;

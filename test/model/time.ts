@@ -7,8 +7,8 @@ interface Timer {
 }
 
 /**
- * The true time of one run. Sleepers wake only in `pass`, once each, so an hour costs as little as a second. To the
- * shipped code this looks like a machine that was very slow for a while.
+ * The true time of one run. Sleepers wake only in `pass`, once each, so an hour costs as little as a second.
+ * To the shipped code this looks like a machine that was very slow for a while.
  */
 export class TrueTime {
   now = 1_700_000_000_000;
@@ -38,7 +38,10 @@ export class TrueTime {
   }
 }
 
-/** The clock of a machine that runs vlog-dr. Its wall clock may be wrong and may jump; its monotonic clock does not. */
+/**
+ * The clock of a machine that runs vlog-dr. Its wall clock may be wrong and may jump; its monotonic clock
+ * does not.
+ */
 export class MachineClock implements Clock {
   aheadMs: number;
   readonly #time: TrueTime;

@@ -136,7 +136,9 @@ export class Truth {
     return change;
   }
 
-  /** Makes a partition's leader write the newest deployments and rules into its log, unless it has done so. */
+  /**
+   * Makes a partition's leader write the newest deployments and rules into its log, unless it has done so.
+   */
   announce(logId: number): void {
     const { records } = this.log(logId);
     const [schema, rules] = [last(this.line.schemas), this.line.rules.at(-1)];
@@ -171,7 +173,10 @@ export class Truth {
     for (const logId of this.line.logs.keys()) while (this.#deliver(logId));
   }
 
-  /** Delivers the oldest message of an outbox, or drops it if it was delivered. Returns false if the outbox is empty. */
+  /**
+   * Delivers the oldest message of an outbox, or drops it if it was delivered. Returns false if the outbox is
+   * empty.
+   */
   #deliver(from: number): boolean {
     const { records } = this.log(from);
     const number = (listCommands(records, 'drop').at(-1)?.number ?? -1) + 1;

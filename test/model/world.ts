@@ -84,7 +84,9 @@ export class World {
     return this.rng.pick([0, 0, 0, 1, -1]) * this.rng.pick([8_000, 60_000, 2 * HOUR_MS, 48 * HOUR_MS]);
   }
 
-  /** With `trustsOwnClock`, the process takes its own clock for that of the nodes, as the first format did. */
+  /**
+   * With `trustsOwnClock`, the process takes its own clock for that of the nodes, as the first format did.
+   */
   spawn(aheadMs: number, trustsOwnClock = false): Process {
     const { rng, truth } = this;
     const clock = new MachineClock(this.time, aheadMs);

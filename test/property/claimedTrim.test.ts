@@ -7,8 +7,8 @@ import { LOG } from '../support/evidence.ts';
 import { Dice, Historian, type History } from './history.ts';
 
 /**
- * One snapshot or cache claims a higher trim point than all other evidence. The claim may be a mistake, a forgery, or a
- * real trim that no store has learned of yet. The histories are otherwise truthful.
+ * One snapshot or cache claims a higher trim point than all other evidence. The claim may be a mistake, a
+ * forgery, or a real trim that no store has learned of yet. The histories are otherwise truthful.
  */
 const CASES = Number(process.env.VLOG_DR_CASES ?? 600);
 const SEED = Number(process.env.VLOG_DR_SEED ?? 1);
@@ -28,8 +28,8 @@ function cases(): Case[] {
     const observation = history.world.observe();
     const dice = new Dice(seed);
     const said = dice.pick(observation.chains)?.chain ?? history.world.chain;
-    // The claimed trim point is usually below the end of the log. A claim beyond the end has further consequences,
-    // which the last test covers.
+    // The claimed trim point is usually below the end of the log. A claim beyond the end has further
+    // consequences, which the last test covers.
     const trimPoint = said.trimPoint + BigInt(dice.below(30));
     const claim = { ...said, trimPoint, version: said.version + 1 };
     const before = withChain(observation, { ...claim, trimPoint: said.trimPoint }, dice.chance(0.5));

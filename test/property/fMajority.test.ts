@@ -61,7 +61,8 @@ function isDurableDumb(copies: ScopedCopies, held: readonly StorageMember[]): bo
 }
 
 /**
- * A literal version of the rule: at some scope, all but (copies − 1) failure domains are complete, and at least one is.
+ * A literal version of the rule: at some scope, all but (copies − 1) failure domains are complete, and at
+ * least one is.
  */
 function fMajorityDumb(
   copies: ScopedCopies,

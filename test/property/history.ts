@@ -25,13 +25,17 @@ import {
 } from '../support/evidence.ts';
 
 /**
- * A generated history of one log, together with the ground truth. It has racing reconfigurers that may die after any
- * single message, a sequencer, a trimmer and disk replacements. Acknowledgements are recorded separately from what the
- * stores report. At the end some servers become unreachable, and the remaining evidence forms the observation.
+ * A generated history of one log, together with the ground truth. It has racing reconfigurers that may die
+ * after any single message, a sequencer, a trimmer and disk replacements. Acknowledgements are recorded
+ * separately from what the stores report. At the end some servers become unreachable, and the remaining
+ * evidence forms the observation.
  */
 export interface History {
   readonly world: World;
-  /** For each loglet, the exclusive end of the positions that its sequencer acknowledged or may have acknowledged. */
+  /**
+   * For each loglet, the exclusive end of the positions that its sequencer acknowledged or may have
+   * acknowledged.
+   */
   readonly acknowledged: ReadonlyMap<LogletId, bigint>;
   /** Every store that ever activated a loglet, including stores that no longer exist. */
   readonly activated: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
@@ -51,8 +55,8 @@ export interface Dangers {
   readonly trims: boolean;
   readonly damage: boolean;
   /**
-   * Allows earlier recoveries, each of which starts a new generation. The value selects whether they must be proven, or
-   * may also be unproven and accepted by an operator.
+   * Allows earlier recoveries, each of which starts a new generation. The value selects whether they must be
+   * proven, or may also be unproven and accepted by an operator.
    */
   readonly recoveries?: 'proven' | 'accepted';
 }
@@ -180,7 +184,8 @@ export class Historian {
     this.#trace.push(text);
   }
 
-  // --- data -----------------------------------------------------------------------------------------------------
+  // --- data
+  // -----------------------------------------------------------------------------------------------------
 
   #append(): void {
     const states = this.#copies().filter(
@@ -247,8 +252,8 @@ export class Historian {
     const version = rebuilt.versionSeen + 1000;
     world.register = { ...chain, generation: generation(number), version, generationStart: version };
     this.#versions.push(world.chain);
-    // A reconfigurer that has not installed its loglet by now never will. The others continue on the servers that are
-    // not fenced.
+    // A reconfigurer that has not installed its loglet by now never will. The others continue on the servers
+    // that are not fenced.
     this.#crew = this.#crew.filter((one) => one.installed !== undefined);
     if (isFenced)
       this.#crew = this.#crew.filter((one) => one.phase !== 'snapshot' || one.read.snapshots.mode === 'off');
@@ -260,7 +265,8 @@ export class Historian {
         }
     if (this.#mode !== 'off' && dice.chance(0.6)) this.#list(version);
     this.#say(
-      `recovery ${number} without ${silent.join(' ')}: ${rebuilt.verdict} by ${end.proof.kind}, ${end.last.state} ${[...kept].join(' ')}`,
+      `recovery ${number} without ${silent.join(' ')}: ${rebuilt.verdict} by ${end.proof.kind}, ` +
+        `${end.last.state} ${[...kept].join(' ')}`,
     );
   }
 
@@ -288,7 +294,8 @@ export class Historian {
   }
 
   /**
-   * Trims to a position below which every entry is final or acknowledged. The register is updated before the servers.
+   * Trims to a position below which every entry is final or acknowledged. The register is updated before the
+   * servers.
    */
   #trim(): void {
     const chain = this.world.chain;
@@ -313,7 +320,8 @@ export class Historian {
     this.#say(`trim to ${to}, told ${told.join(' ')}`);
   }
 
-  // --- reconfiguration, one message per step --------------------------------------------------------------------
+  // --- reconfiguration, one message per step
+  // --------------------------------------------------------------------
 
   #hire(): void {
     const read = this.world.chain;
@@ -377,7 +385,10 @@ export class Historian {
     this.#choose(who, inferred.tail);
   }
 
-  /** The reconfigurer may die at any point of the repair, so any subset of the responders may have been repaired. */
+  /**
+   * The reconfigurer may die at any point of the repair, so any subset of the responders may have been
+   * repaired.
+   */
   #repair(who: Reconfigurer, tail: bigint): void {
     const last = lastSegment(who.read);
     for (const member of last.nodeset) {
@@ -406,7 +417,8 @@ export class Historian {
     this.#madeIn.set(who.next.logletId, who.next.generation.number);
     who.phase = 'provision';
     this.#say(
-      `${who.name} drafts ${name} after ${lastSegment(who.read).logletId} at ${start} on ${shape.on.join(' ')} ${shape.durability.kind}`,
+      `${who.name} drafts ${name} after ${lastSegment(who.read).logletId} at ${start} on ` +
+        `${shape.on.join(' ')} ${shape.durability.kind}`,
     );
   }
 
@@ -494,7 +506,8 @@ export class Historian {
     who.phase = 'done';
   }
 
-  // --- the end --------------------------------------------------------------------------------------------------
+  // --- the end
+  // --------------------------------------------------------------------------------------------------
 
   #end(): void {
     const { world } = this;
@@ -519,7 +532,10 @@ export class Historian {
     );
   }
 
-  /** Simulates the loss of the repository. Some of its chains may survive in the caches of clients and members. */
+  /**
+   * Simulates the loss of the repository. Some of its chains may survive in the caches of clients and
+   * members.
+   */
   #loseSnapshots(): void {
     const kept = this.world.chains.filter(() => this.#dice.chance(0.2));
     this.world.chains.splice(
@@ -537,7 +553,8 @@ export class Historian {
     server.damaged.push(victim);
   }
 
-  // --- current state --------------------------------------------------------------------------------------------
+  // --- current state
+  // --------------------------------------------------------------------------------------------
 
   #installedNow(): void {
     this.#installed.add(lastSegment(this.world.chain).logletId);
@@ -564,7 +581,9 @@ export class Historian {
     );
   }
 
-  /** Picks a nodeset and a policy that satisfy the predecessor's rules, and the rules for the next successor. */
+  /**
+   * Picks a nodeset and a policy that satisfy the predecessor's rules, and the rules for the next successor.
+   */
   #shape(rules: readonly SuccessorRule[] | undefined) {
     const dice = this.#dice;
     const allowed = rules?.map((one) => one.durability) ?? POLICIES;

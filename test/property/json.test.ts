@@ -19,7 +19,8 @@ const { value, object } = fc.letrec((tie) => ({
 test('the pieces from toJsonPieces join to the output of toJson', () => {
   fc.assert(
     fc.property(object, (one) => {
-      // The same value at several depths, because deep values are written by other code, and lists are cached.
+      // The same value at several depths, because deep values are written by other code, and lists are
+      // cached.
       const nested = { one, deep: [[{ deeper: [[one], one, one] }]] };
       for (const document of [one as object, nested])
         expect([...toJsonPieces(document)].join('')).toBe(toJson(document, 2));

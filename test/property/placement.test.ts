@@ -65,7 +65,9 @@ const tolerances: fc.Arbitrary<Tolerance> = fc.record({
   server: fc.integer({ min: 0, max: 3 }),
 });
 
-/** Lists every set of servers that a tolerated loss can take down, by enumerating all sets of failure domains. */
+/**
+ * Lists every set of servers that a tolerated loss can take down, by enumerating all sets of failure domains.
+ */
 function toleratedSets<T extends Placed>(all: readonly T[], tolerance: Tolerance): (readonly T[])[] {
   const some = (level: Level, most: number) => {
     const names = [...new Set(all.flatMap((one) => domainOf(level, one) ?? []))];
@@ -94,8 +96,8 @@ const lossOf = (losses: readonly Loss[], all: readonly Server[]) =>
   all.filter((one) => isLost(one, losses) === true);
 
 /**
- * Whether an acknowledged entry may exist only on lost servers. This is the definition itself, and does not use seal
- * quorums.
+ * Whether an acknowledged entry may exist only on lost servers. This is the definition itself, and does not
+ * use seal quorums.
  */
 function losesData(policy: Durability, nodeset: readonly Server[], lost: readonly Server[]): boolean {
   return containsCommitQuorum(quorumSystem(policy, nodesetOf(nodeset)), idsOf(lost));

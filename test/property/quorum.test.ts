@@ -172,8 +172,8 @@ describe('a quorum system agrees with the definition', () => {
 });
 
 /**
- * Whether the policy cannot be satisfied, is satisfied by the empty set, has impossible parameters, or names servers
- * outside the nodeset.
+ * Whether the policy cannot be satisfied, is satisfied by the empty set, has impossible parameters, or names
+ * servers outside the nodeset.
  */
 function isNonsense(policy: Durability, nodeset: readonly NodesetMember[]): boolean {
   const sets = subsetsOf(nodeset);
@@ -238,7 +238,8 @@ describe('policies', () => {
               isAdmissible(allowed, { durability, nodeset }),
           ),
         );
-        // If a rule cannot be satisfied by any nodeset, `canHostSuccessor` may be wrong, but only on the cautious side.
+        // If a rule cannot be satisfied by any nodeset, `canHostSuccessor` may be wrong, but only on the
+        // cautious side.
         if (some || allowed.every(({ durability }) => canMakeSense(durability)))
           expect(canHostSuccessor(allowed, servers)).toBe(some);
       }),

@@ -40,8 +40,8 @@ const histories = fc
   );
 
 /**
- * The chain that the control plane had. Each base is summed from the tails that the seals decided. Empty segments are
- * omitted, except the last.
+ * The chain that the control plane had. Each base is summed from the tails that the seals decided. Empty
+ * segments are omitted, except the last.
  */
 function truth({ loglets }: History): [index: number, base: bigint][] {
   const bases: [number, bigint][] = [];
@@ -122,8 +122,8 @@ function isTold({ answers, tail, completedBeyond }: SealedLoglet): boolean {
 }
 
 /**
- * The replication is three copies. One node was sealed and is now unreachable. The other two hold a record of loglet 0
- * that never reached the sealed node. They hold no record of loglet 1.
+ * The replication is three copies. One node was sealed and is now unreachable. The other two hold a record of
+ * loglet 0 that never reached the sealed node. They hold no record of loglet 1.
  */
 const UNSEEN_SUCCESSOR: History = {
   size: 3,
@@ -144,8 +144,8 @@ const UNSEEN_SUCCESSOR: History = {
 };
 
 /**
- * The last observed loglet may have ended empty, in which case its empty successors have the same base. Any records
- * that this loglet holds were never acknowledged.
+ * The last observed loglet may have ended empty, in which case its empty successors have the same base. Any
+ * records that this loglet holds were never acknowledged.
  */
 function inPlaceOfSuccessor(history: History, last: number): [index: number, base: bigint][] {
   const bases = truth(history);
@@ -169,7 +169,8 @@ describe('a chain rebuilt from the log-servers', () => {
           const rebuilt = rebuild(history, bits, { withRecords, knows });
           expect(rebuilt?.verdict).not.toBe('contradiction');
           if (rebuilt?.verdict !== 'proven') return;
-          // The last loglet may be empty and unknown to every node. It is found again by its id when the log continues.
+          // The last loglet may be empty and unknown to every node. It is found again by its id when the log
+          // continues.
           const last = rebuilt.segments.at(-1)?.segment.index ?? -1;
           const expected = truth(history).filter(([index]) => index <= last);
           expect(basesOf(rebuilt)).toEqual([...expected, ...inPlaceOfSuccessor(history, last)]);

@@ -58,8 +58,8 @@ function member(id: ServerId, location: string): NodesetMember {
 }
 
 /**
- * Every history that is consistent with the responses: responders keep their tails, and the other servers may have any
- * tail.
+ * Every history that is consistent with the responses: responders keep their tails, and the other servers may
+ * have any tail.
  */
 function historiesSeenBy({ loglet, tails, answering }: Truth): ReadonlyMap<ServerId, bigint>[] {
   const silent = loglet.nodeset.map((one) => one.serverId).filter((id) => !answering.includes(id));
@@ -72,7 +72,10 @@ function historiesSeenBy({ loglet, tails, answering }: Truth): ReadonlyMap<Serve
 
 const heights = (start: bigint) => Array.from({ length: ENTRIES + 2 }, (_, more) => start + BigInt(more));
 
-/** The longest prefix that a history may have acknowledged, in which every position is stored on a commit quorum. */
+/**
+ * The longest prefix that a history may have acknowledged, in which every position is stored on a commit
+ * quorum.
+ */
 function longestAcknowledged(
   { durability, nodeset, start }: LogletShape,
   tails: ReadonlyMap<ServerId, bigint>,

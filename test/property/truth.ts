@@ -18,7 +18,11 @@ export function story({ seed, history, rebuilt }: Case): string {
   const found = rebuilt.segments.map((one) => `${one.logletId}@${one.start}-${one.end ?? ''}`).join(' ');
   const problems = rebuilt.problems.map((one) => one.message).join('\n  ');
   const acknowledged = [...history.acknowledged].map(([id, tail]) => `${id}<${tail}`).join(' ');
-  return `seed ${seed}\n${history.trace.join('\n')}\ntruth ${truth}\nfound ${found}\nacknowledged ${acknowledged}\n${rebuilt.verdict} by ${rebuilt.end?.proof.kind}\n  ${problems}\nloss ${canonicalJson(rebuilt.loss)}`;
+  return (
+    `seed ${seed}\n${history.trace.join('\n')}\ntruth ${truth}\nfound ${found}\nacknowledged ` +
+    `${acknowledged}\n${rebuilt.verdict} by ${rebuilt.end?.proof.kind}\n  ${problems}\nloss ` +
+    `${canonicalJson(rebuilt.loss)}`
+  );
 }
 
 /** Lists the ways in which a proven chain is wrong. The list is empty if the chain is correct. */
@@ -64,7 +68,8 @@ export function wrongs({ history, rebuilt }: Case): string[] {
 }
 
 /**
- * Whether the log was trimmed to this point, and no loglet of a later generation than that trim starts below the point.
+ * Whether the log was trimmed to this point, and no loglet of a later generation than that trim starts below
+ * the point.
  */
 function wasTrimmed({ world, trims, madeIn }: History, trimPoint: bigint): boolean {
   return trims.some(
@@ -80,8 +85,8 @@ function isActive({ activated }: History, { logletId, nodeset, durability }: Seg
 }
 
 /**
- * Lists the acknowledged positions of the true chain that are missing without being reported. No responding store holds
- * them, yet they are not reported as lost or possibly lost.
+ * Lists the acknowledged positions of the true chain that are missing without being reported. No responding
+ * store holds them, yet they are not reported as lost or possibly lost.
  */
 export function unmentioned({ history, rebuilt }: Case): string[] {
   const { world, acknowledged } = history;

@@ -21,8 +21,8 @@ const MOST_COMMANDS = 40;
 const PATIENCE = 2;
 
 /**
- * Models an operator's machine on which clients have run. Every command finds the clients' chains in the cache, and
- * adds its own.
+ * Models an operator's machine on which clients have run. Every command finds the clients' chains in the
+ * cache, and adds its own.
  */
 export async function cacheAtHand(world: World, ofClients: Caches): Promise<ChainCache | undefined> {
   if (!world.scenario.caches) return undefined;
@@ -33,7 +33,10 @@ export async function cacheAtHand(world: World, ofClients: Caches): Promise<Chai
   return world.chainCache;
 }
 
-/** Runs `assess` and then the command that it proposes, and repeats until nothing is proposed or nothing changes. */
+/**
+ * Runs `assess` and then the command that it proposes, and repeats until nothing is proposed or nothing
+ * changes.
+ */
 export async function followAdvice(world: World, typist: Typist): Promise<Advised> {
   let before = '';
   let unchanged = 0;
@@ -57,7 +60,9 @@ export async function followAdvice(world: World, typist: Typist): Promise<Advise
 /** These commands only report more detail, and change nothing. */
 const LOOKS_ONLY = /^vlog-dr (doctor|verify|backups verify)$/;
 
-/** An operator does not declare a repository destroyed if it is only unreachable, but waits for it instead. */
+/**
+ * An operator does not declare a repository destroyed if it is only unreachable, but waits for it instead.
+ */
 function isUntrue({ scenario }: World, command: NextCommand): boolean {
   return command.args.includes('--repository-destroyed') && !scenario.repositoryGone;
 }
@@ -80,13 +85,13 @@ function stateOf({ findings, logs, logServers }: Assessment): string {
 }
 
 /**
- * Once every server that has a disk is back, following the advice must lead to logs that accept appends and can be
- * reconfigured.
+ * Once every server that has a disk is back, following the advice must lead to logs that accept appends and
+ * can be reconfigured.
  */
 export async function mustEndHealthy(world: World, typist: Typist): Promise<void> {
   const { end, last } = await followAdvice(world, typist);
-  // If every disk, the MetaStore and the repository are lost, no trace of the cluster remains and there is nothing to
-  // recover.
+  // If every disk, the MetaStore and the repository are lost, no trace of the cluster remains and there is
+  // nothing to recover.
   if (last.logs.length === 0 && last.logServers.every(({ state }) => state === 'unadmitted')) return;
   // A log that survives in no register and on no disk is either unknown or known only by its trim point.
   const known = new Set(last.logs.flatMap(({ logId, segments }) => (segments.length > 0 ? [logId] : [])));
@@ -94,8 +99,8 @@ export async function mustEndHealthy(world: World, typist: Typist): Promise<void
     ({ severity, code, logId, next }) =>
       severity !== 'info' &&
       !(code === 'SEGMENT_LOST' && logId !== undefined && !known.has(logId as LogId)) &&
-      // These findings may remain if no repair is possible: either no server can take a copy, or the other copies of a
-      // descriptor were lost with their disks.
+      // These findings may remain if no repair is possible: either no server can take a copy, or the other
+      // copies of a descriptor were lost with their disks.
       !((code === 'SEGMENT_UNDER_REPLICATED' || code === 'RECORDS_DAMAGED') && next === null),
   );
   const said = wrong.map((one) => `${one.code}: ${one.message}`).join(' ');
@@ -125,7 +130,8 @@ async function mustWork(world: World, { name, metaStore }: Typist, log: LogId): 
       if (there.get(position) !== text)
         world.oracle.violate(
           'advice ends with a log that works',
-          `${log}: ${text} was acknowledged at ${position}, where the log has ${there.get(position) ?? 'nothing'}`,
+          `${log}: ${text} was acknowledged at ${position}, ` +
+            `where the log has ${there.get(position) ?? 'nothing'}`,
         );
   });
   if (error !== undefined)

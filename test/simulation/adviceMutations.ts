@@ -1,6 +1,9 @@
 import type { Mutation } from './mutation.ts';
 
-/** Rules that overlook a rollback or a split of the stores, or that lead nowhere. Each of them was once in a release. */
+/**
+ * Rules that overlook a rollback or a split of the stores, or that lead nowhere. Each of them was once in a
+ * release.
+ */
 export const ADVICE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'overlook a tail that is below the backup',

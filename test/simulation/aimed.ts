@@ -5,8 +5,8 @@ import { CALM } from './sim/network.ts';
 const WINDY = { lost: 0.004, twice: 0.02, late: 0.004, spreadMs: 15 };
 
 /**
- * Each of these profiles targets one failure, and the seed determines everything else. They cover the protocol rules
- * that could otherwise be removed without a broad profile failing within a few hundred seeds.
+ * Each of these profiles targets one failure, and the seed determines everything else. They cover the
+ * protocol rules that could otherwise be removed without a broad profile failing within a few hundred seeds.
  */
 export const AIMED: Readonly<Record<string, Profile>> = {
   tails: {
@@ -131,7 +131,8 @@ export const AIMED: Readonly<Record<string, Profile>> = {
   },
   rollback: {
     about:
-      'an old copy of the register is restored while the servers of the newer loglets are down; the log continues, and the MetaStore is lost',
+      'an old copy of the register is restored while the servers of the newer loglets are down; ' +
+      'the log continues, and the MetaStore is lost',
     servers: [5, 8],
     logs: 1,
     segments: [1, 3],
@@ -154,7 +155,8 @@ export const AIMED: Readonly<Record<string, Profile>> = {
   },
   mixed: {
     about:
-      'one log moves between all kinds of loglet and is trimmed, while disks are added and replaced, and the MetaStore and the repository are rolled back',
+      'one log moves between all kinds of loglet and is trimmed, while disks are added and replaced, ' +
+      'and the MetaStore and the repository are rolled back',
     servers: [3, 7],
     logs: 1,
     segments: [1, 1],

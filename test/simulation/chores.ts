@@ -28,8 +28,8 @@ export interface Chore {
 }
 
 /**
- * Simulates an operator who works alongside the clients. Each command uses the production planner, applies the plan if
- * its decision is `apply`, and may be killed at a random call.
+ * Simulates an operator who works alongside the clients. Each command uses the production planner, applies
+ * the plan if its decision is `apply`, and may be killed at a random call.
  */
 export async function chores(
   world: World,

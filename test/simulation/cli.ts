@@ -36,7 +36,8 @@ async function replay(profile: string, seed: number): Promise<number> {
   const result = await runSeed(profile, seed, { ...options, told: true });
   for (const line of values.full ? result.story : readable(result.story)) console.log(line);
   console.log(
-    `\nevents ${result.events}, fingerprint ${result.fingerprint}, verdicts ${JSON.stringify(result.verdicts)}`,
+    `\nevents ${result.events}, fingerprint ${result.fingerprint}, ` +
+      `verdicts ${JSON.stringify(result.verdicts)}`,
   );
   for (const { invariant, message } of result.violations) console.log(`VIOLATED ${invariant}: ${message}`);
   return result.violations.length === 0 ? 0 : 1;
@@ -58,13 +59,15 @@ async function simulate(): Promise<number> {
     if (run.violations.length > 0) {
       failed.push(run);
       console.error(
-        `${run.profile} ${run.seed}: ${run.violations[0]?.invariant}: ${run.violations[0]?.message.slice(0, 300)}`,
+        `${run.profile} ${run.seed}: ${run.violations[0]?.invariant}: ` +
+          `${run.violations[0]?.message.slice(0, 300)}`,
       );
     }
     if (Date.now() - shown < 5_000) return;
     shown = Date.now();
     console.error(
-      `${tally.runs}/${seeds} seeds, ${(tally.runs / ((shown - started) / 1000)).toFixed(1)}/s, ${tally.violated} violated`,
+      `${tally.runs}/${seeds} seeds, ${(tally.runs / ((shown - started) / 1000)).toFixed(1)}/s, ` +
+        `${tally.violated} violated`,
     );
   };
   await Promise.all(
@@ -144,7 +147,8 @@ function show(all: Tally, perProfile: ReadonlyMap<string, Tally>, seconds: numbe
   }
   console.log(table.toString());
   console.log(
-    `${all.runs} seeds in ${seconds.toFixed(1)} s (${(all.runs / seconds).toFixed(1)}/s), ${all.acked} entries acknowledged, ${(all.virtualMs / 3_600_000).toFixed(1)} virtual hours`,
+    `${all.runs} seeds in ${seconds.toFixed(1)} s (${(all.runs / seconds).toFixed(1)}/s), ` +
+      `${all.acked} entries acknowledged, ${(all.virtualMs / 3_600_000).toFixed(1)} virtual hours`,
   );
   console.log(
     `refused, of ${all.oneChain} logs with one possible chain: ${JSON.stringify(all.overCautious)}`,

@@ -157,8 +157,8 @@ function silenceSome(world: World, rng: Rng, oldAlive: boolean): Silence {
 }
 
 /**
- * Also partitions the servers of the two sides from each other. With `clientsToo`, the old clients reach only the old
- * side.
+ * Also partitions the servers of the two sides from each other. With `clientsToo`, the old clients reach only
+ * the old side.
  */
 function cutSides(world: World, silent: readonly ServerId[], clientsToo: boolean): void {
   const far = world.serverList().filter(({ serverId }) => !silent.includes(serverId));
@@ -195,7 +195,8 @@ function returnLater(world: World, silence: Silence, rng: Rng): void {
 }
 
 /**
- * Replaces a disk with one that the fence has not reached. The new store is empty, and is not admitted to the old side.
+ * Replaces a disk with one that the fence has not reached. The new store is empty, and is not admitted to the
+ * old side.
  */
 function wipeLater(world: World, silence: Silence, rng: Rng): void {
   const { oldSideDisk } = world.scenario;
@@ -220,8 +221,8 @@ function joinSide(world: World, id: ServerId, silent: readonly ServerId[]): void
 }
 
 /**
- * While servers are unreachable, following the advice may leave the cluster in any state. `finish.ts` checks the final
- * state once the servers are back.
+ * While servers are unreachable, following the advice may leave the cluster in any state. `finish.ts` checks
+ * the final state once the servers are back.
  */
 async function seekAdvice(
   world: World,
@@ -275,14 +276,16 @@ async function operate(
     work.recoveries.push(recovery);
     if (recovery.results !== undefined) return;
     resume = scenario.resumes && recovery.killed ? started : undefined;
-    // A refusal stands until a server returns. Each attempt makes a new plan, which reflects any change since the last
-    // one.
+    // A refusal stands until a server returns. Each attempt makes a new plan, which reflects any change since
+    // the last one.
     if (!recovery.killed && recovery.error === undefined && tries >= 1) return;
     await pause(world, 100 + rng.next() * 500);
   }
 }
 
-/** Cuts the operator off from the old MetaStore, and from the unreachable servers if they are still running. */
+/**
+ * Cuts the operator off from the old MetaStore, and from the unreachable servers if they are still running.
+ */
 function isolate(world: World, process: SimProcess, silence: Silence): void {
   world.operatorNames.add(process.name);
   world.network.cut(process.name, 'metastore');
@@ -305,8 +308,8 @@ async function lifeAfter(world: World, recoveries: readonly Recovery[], rng: Rng
     trims: world.scenario.trims > 0 ? rng.between(0, 1) : 0,
     chores: world.scenario.chores,
   };
-  // Two operators may each believe that their own registers are now current. One of them must discover that they are
-  // not.
+  // Two operators may each believe that their own registers are now current. One of them must discover that
+  // they are not.
   await Promise.all(
     done.map((metaStore) => work(world, { metaStore, stopped: false }, load, new Map(), 'n')),
   );

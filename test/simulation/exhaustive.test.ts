@@ -10,7 +10,8 @@ test.each([
     const result = search({ servers: 4, reconfigurations: 2, faults: 1, durability: { kind }, nodesetSize });
     expect(result.counterexample).toBeUndefined();
     expect(result.states).toBeGreaterThan(100);
-    // Some rebuilds must be proven although an entry is out of reach, or the judge would have had nothing to judge.
+    // Some rebuilds must be proven although an entry is out of reach, or the judge would have had nothing to
+    // judge.
     expect(result.proven).toBeGreaterThan(0);
   },
 );

@@ -6,8 +6,8 @@ import type { World } from './sim/world.ts';
 import { pause } from './workload.ts';
 
 /**
- * Schedules every fault in the run's budget at a random time during the workload. No fault starts after the world is
- * healed.
+ * Schedules every fault in the run's budget at a random time during the workload. No fault starts after the
+ * world is healed.
  */
 export function startFaults(world: World, overMs: number): void {
   const { budget } = world.scenario;
@@ -110,7 +110,9 @@ export async function admit(world: World, id: ServerId): Promise<void> {
   await server.admit(world.greatestGeneration(), server.disk.server.storeId).catch(() => undefined);
 }
 
-/** Corrupts one copy of an entry, but never the last intact copy, because no protocol could recover from that. */
+/**
+ * Corrupts one copy of an entry, but never the last intact copy, because no protocol could recover from that.
+ */
 async function rotEntry(world: World, rng: Rng): Promise<void> {
   const server = anyServer(world, rng);
   const found = [...server.disk.loglets.values()].filter((one) => one.localTail > one.firstHeld);

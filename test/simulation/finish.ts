@@ -11,8 +11,8 @@ import type { World } from './sim/world.ts';
 import { type Caches, expected, pause, readAll } from './workload.ts';
 
 /**
- * Heals the world, so that every server with a disk responds and no link is cut. Then reads each log, which must match
- * what was reported about it.
+ * Heals the world, so that every server with a disk responds and no link is cut. Then reads each log, which
+ * must match what was reported about it.
  */
 export async function finish(
   world: World,
@@ -58,8 +58,8 @@ async function heal(world: World): Promise<void> {
 }
 
 /**
- * With all servers back, the operator follows the advice until nothing is proposed. The old MetaStore is shut down if
- * it survived.
+ * With all servers back, the operator follows the advice until nothing is proposed. The old MetaStore is shut
+ * down if it survived.
  */
 async function advisedPlane(
   world: World,
@@ -92,8 +92,8 @@ async function finalPlane(
   if (winner !== undefined && isWhole(world, winner.into)) return winner.into;
   const begun = recoveries.some((one) => one.plan !== undefined);
   if (aftermath === undefined || (aftermath.oldAlive && !begun)) return 'metastore';
-  // With all servers back, the operator tries once more. If the old MetaStore survived and no chain was rebuilt
-  // elsewhere, the recovery writes into it.
+  // With all servers back, the operator tries once more. If the old MetaStore survived and no chain was
+  // rebuilt elsewhere, the recovery writes into it.
   const into =
     aftermath.oldAlive && !world.oracle.installed.some((one) => one.metaStore === 'rebuilt')
       ? 'metastore'
@@ -148,7 +148,8 @@ async function readFinally(
   world.finalErrors.set(log, error);
   world.story.tell(
     () =>
-      `${log} at last: ${content.size} entries${error === undefined ? '' : `, ${error.code} ${error.message}`}`,
+      `${log} at last: ` +
+      `${content.size} entries${error === undefined ? '' : `, ${error.code} ${error.message}`}`,
   );
   return hasBegun ? content : undefined;
 }
@@ -159,8 +160,8 @@ function holeOf(error: DrError | undefined): Position {
 }
 
 /**
- * The position at which a reader resumes after an error about a lost or trimmed position. A trimmed position can be
- * requested because an old register may place the start of the log too early.
+ * The position at which a reader resumes after an error about a lost or trimmed position. A trimmed position
+ * can be requested because an old register may place the start of the log too early.
  */
 function behind(error: DrError | undefined): Position | undefined {
   if (error?.code === 'E_TRIMMED') return BigInt(String(error.context.trimPoint));

@@ -1,8 +1,8 @@
 import { runShare, type Share } from './worker.ts';
 
 /**
- * Runs seeds until a checker reports a violation, and prints it as JSON. `mutants.ts` runs this file in a mutated bundle
- * of the sources. The only argument is a JSON list of searches, which are run in order.
+ * Runs seeds until a checker reports a violation, and prints it as JSON. `mutants.ts` runs this file in a
+ * mutated bundle of the sources. The only argument is a JSON list of searches, which are run in order.
  */
 export type Search = Pick<Share, 'profiles' | 'start' | 'seeds'>;
 

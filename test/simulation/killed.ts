@@ -3,9 +3,10 @@ import { type RunRecord, runSeed } from './run.ts';
 import type { Scenario } from './scenario.ts';
 
 /**
- * Checks invariant 8 by running one seed twice. Both runs are the same up to the disaster. In the first, the recovery
- * is not interrupted. In the second, it is killed at a random call, before or after that call takes effect, and is then
- * rerun or resumed with the same responders. Both runs must reach the same verdicts and leave the same log.
+ * Checks invariant 8 by running one seed twice. Both runs are the same up to the disaster. In the first, the
+ * recovery is not interrupted. In the second, it is killed at a random call, before or after that call takes
+ * effect, and is then rerun or resumed with the same responders. Both runs must reach the same verdicts and
+ * leave the same log.
  */
 export async function differencesOfAKill(profile: string, seed: number): Promise<string[]> {
   const undisturbed = await runSeed(profile, seed, { change: (drawn) => quiet(drawn, 0) });
@@ -17,8 +18,8 @@ export async function differencesOfAKill(profile: string, seed: number): Promise
 }
 
 /**
- * Makes the kill the only difference between the runs: the responders are fixed at the disaster, and no message is
- * lost, duplicated or late.
+ * Makes the kill the only difference between the runs: the responders are fixed at the disaster, and no
+ * message is lost, duplicated or late.
  */
 function quiet(drawn: Scenario, recoveryKills: number): Scenario {
   const none = Object.fromEntries(Object.keys(drawn.budget).map((kind) => [kind, 0]));
@@ -41,8 +42,8 @@ function quiet(drawn: Scenario, recoveryKills: number): Scenario {
 }
 
 /**
- * Serializes the outcome: the verdicts, the old segments as the rebuilt register lists them, and the entries of each
- * log.
+ * Serializes the outcome: the verdicts, the old segments as the rebuilt register lists them, and the entries
+ * of each log.
  */
 function stateOf({ world, content, recoveries }: RunRecord): string {
   const before = new Set(

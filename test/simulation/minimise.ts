@@ -2,7 +2,8 @@ import { type RunResult, runSeed } from './run.ts';
 import { LEAVABLE } from './scenario.ts';
 
 /**
- * Shrinks the scenario of a seed while it still violates the same invariant, and returns the trace of the smaller run.
+ * Shrinks the scenario of a seed while it still violates the same invariant, and returns the trace of the
+ * smaller run.
  */
 export async function minimise(
   profile: string,

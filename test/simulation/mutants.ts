@@ -12,11 +12,11 @@ import { MUTATIONS } from './mutations.ts';
 import { mutated, readSources, type Sources } from './places.ts';
 
 /**
- * `npm run simulate:mutants -- [--seeds N] [--only TEXT] [--workers N] [--update]` introduces each deliberate bug into a
- * bundle of the simulation, and fails unless a checker detects it. Run it from the project root.
+ * `npm run simulate:mutants -- [--seeds N] [--only TEXT] [--workers N] [--update]` introduces each deliberate
+ * bug into a bundle of the simulation, and fails unless a checker detects it. Run it from the project root.
  *
- * The seed that caught a bug before is tried first. If it no longer does, up to N seeds are searched, and `--update`
- * records the new one.
+ * The seed that caught a bug before is tried first. If it no longer does, up to N seeds are searched, and
+ * `--update` records the new one.
  */
 const HOME = join('.cache', `mutants-${process.pid}`);
 const KNOWN_SEEDS = join('test', 'simulation', 'killingSeeds.json');
@@ -83,7 +83,10 @@ async function catchMutant(mutation: Mutation): Promise<{ name: string; caught: 
   return { name, caught };
 }
 
-/** A seed that fails in a mutant must pass without the mutation. Otherwise the bug is in the product or in a checker. */
+/**
+ * A seed that fails in a mutant must pass without the mutation. Otherwise the bug is in the product or in a
+ * checker.
+ */
 async function assertSound(seeds: readonly Seed[]): Promise<void> {
   const distinct = new Map(seeds.map((one) => [`${one.profile} ${one.seed}`, toSearch(one)]));
   const found = await hunt('unchanged', new Map(), [...distinct.values()]);

@@ -22,8 +22,8 @@ export async function readSources(root: string): Promise<Sources> {
 }
 
 /**
- * The pattern ignores line breaks, indentation and trailing commas, so it still matches code that was moved or
- * reformatted.
+ * The pattern ignores line breaks, indentation and trailing commas, so it still matches code that was moved
+ * or reformatted.
  */
 function patternOf(code: string): RegExp {
   const tokens = code.match(/\w+|[^\s\w]/g) ?? [];
@@ -33,7 +33,9 @@ function patternOf(code: string): RegExp {
   return new RegExp(parts.join('\\s*'), 'g');
 }
 
-/** Returns the files that a mutation changes. Each code fragment must occur exactly once across all sources. */
+/**
+ * Returns the files that a mutation changes. Each code fragment must occur exactly once across all sources.
+ */
 export function mutated(sources: Sources, { name, edits }: Mutation): Map<string, string> {
   const changed = new Map<string, string>();
   for (const { code, instead } of edits) {

@@ -6,9 +6,9 @@ import { type Actor, act, expected, type Plane, pause, recordAppend } from './wo
 const GOSSIPS = 3;
 
 /**
- * Clients read one log and append to another while an operator creates restore points (protocol §10). For every entry,
- * the oracle records what its writer had seen. `pointsAreConsistent` checks that each restore point with the entry also
- * contains those positions.
+ * Clients read one log and append to another while an operator creates restore points (protocol §10). For
+ * every entry, the oracle records what its writer had seen. `pointsAreConsistent` checks that each restore
+ * point with the entry also contains those positions.
  */
 export async function pointsAmidGossip(world: World, plane: Plane, rounds: number): Promise<void> {
   const talk: Plane = { metaStore: plane.metaStore, stopped: false };

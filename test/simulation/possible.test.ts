@@ -30,7 +30,8 @@ function judge(dangers: Dangers) {
     const isPossible = possible.kind === 'one chain' && tip !== undefined && possible.tips.has(tip);
     if (verdict === 'proven' && !isPossible) wrong.push(`${seed}: ${tip} by ${end?.proof.kind}`);
     if (verdict === 'proven' || possible.kind !== 'one chain') continue;
-    // The enumeration has no worlds in which the register was rolled back, so it cannot judge a fork on a lost disk.
+    // The enumeration has no worlds in which the register was rolled back, so it cannot judge a fork on a
+    // lost disk.
     const isForkOnLostDisk = dangers.wipes && problems.every(({ kind }) => kind === 'fork may be hidden');
     (isForkOnLostDisk ? doubted : refused).push(`${seed}: ${verdict}`);
   }

@@ -8,8 +8,8 @@ export type Possible =
   /** Every world that the evidence allows can be restored with one of these as the last loglet. */
   | { readonly kind: 'one chain'; readonly tips: ReadonlySet<LogletId> }
   /**
-   * Two worlds that the evidence allows need different chains, or acknowledged entries may exist only on unreachable
-   * stores.
+   * Two worlds that the evidence allows need different chains, or acknowledged entries may exist only on
+   * unreachable stores.
    */
   | { readonly kind: 'several'; readonly tips: ReadonlySet<LogletId> }
   /** The enumeration does not cover this case. */
@@ -22,17 +22,19 @@ interface PossibleWorld {
 }
 
 /**
- * A deliberately naive decision procedure that shares no code with `core/reconstruct`. It enumerates every history of
- * one control plane that is consistent with the observation, using only the rules of protocol §1 to §3:
+ * A deliberately naive decision procedure that shares no code with `core/reconstruct`. It enumerates every
+ * history of one control plane that is consistent with the observation, using only the rules of protocol §1
+ * to §3:
  *
- *   - (a) An installed loglet was provisioned on every store of its nodeset. The client that did so had read a register
- *     ending with the predecessor, had sealed the predecessor on a seal quorum, and followed the predecessor's rules.
+ *   - (a) An installed loglet was provisioned on every store of its nodeset. The client that did so had read
+ *     a register ending with the predecessor, had sealed the predecessor on a seal quorum, and followed the
+ *     predecessor's rules.
  *   - (b) Only installed loglets are activated and accept entries.
  *   - (c) A close record is written only after its successor is activated on a commit quorum.
  *   - (d) With `required` snapshots, a loglet that no snapshot lists is neither activated nor ended.
  *
- * For each world it then finds the last loglets with which the log could be restored: no later loglet may be, or still
- * become, active on a commit quorum.
+ * For each world it then finds the last loglets with which the log could be restored: no later loglet may be,
+ * or still become, active on a commit quorum.
  */
 export function possibleChains(observation: Observation, logId: LogId): Possible {
   const why = unjudged(observation, logId);
@@ -58,8 +60,8 @@ export function possibleChains(observation: Observation, logId: LogId): Possible
 }
 
 /**
- * For a long chain without close records and with few responders, the number of worlds grows exponentially with the
- * unseen copies.
+ * For a long chain without close records and with few responders, the number of worlds grows exponentially
+ * with the unseen copies.
  */
 const MOST_WORLDS = 20_000;
 
@@ -85,8 +87,8 @@ function* worlds(view: View): Iterable<PossibleWorld> {
 }
 
 /**
- * The path from the first loglet to `last`. It is empty if a predecessor is unknown, in which case the evidence is not
- * judged.
+ * The path from the first loglet to `last`. It is empty if a predecessor is unknown, in which case the
+ * evidence is not judged.
  */
 function pathTo({ loglets }: View, last: Loglet): Loglet[] {
   const path = [last];
@@ -100,8 +102,8 @@ function pathTo({ loglets }: View, last: Loglet): Loglet[] {
 }
 
 /**
- * A loglet was not installed if a member still has its disk but lacks the loglet, because it was then never provisioned
- * there. A later chain version without the loglet also rules it out.
+ * A loglet was not installed if a member still has its disk but lacks the loglet, because it was then never
+ * provisioned there. A later chain version without the loglet also rules it out.
  */
 function mayBeInstalled({ observation, chains }: View, loglet: Loglet): boolean {
   if (loglet.installed) return true;
@@ -218,8 +220,8 @@ function unseenMembers({ observation }: View, { nodeset }: Loglet): ServerId[] {
 }
 
 /**
- * After the fence, only unreachable members still obey the old control plane. If snapshots are required, the old
- * control plane cannot continue even on those members.
+ * After the fence, only unreachable members still obey the old control plane. If snapshots are required, the
+ * old control plane cannot continue even on those members.
  */
 function acceptableEnds(view: View, { register, active }: PossibleWorld): Set<LogletId> {
   const ends = new Set<LogletId>();

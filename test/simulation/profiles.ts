@@ -34,7 +34,10 @@ export interface Profile {
   readonly recoveryKills?: number;
   readonly wiped?: number;
   readonly repositoryRot?: boolean;
-  /** Final overrides that steer the scenario towards the profile's target. They are also derived from the seed. */
+  /**
+   * Final overrides that steer the scenario towards the profile's target. They are also derived from the
+   * seed.
+   */
   readonly aim?: (drawn: Scenario, rng: Rng) => Partial<Scenario>;
 }
 
@@ -106,7 +109,8 @@ const UNSTRIPED: Readonly<Record<string, Profile>> = {
   },
   repository: {
     about:
-      'required and best-effort snapshots; the repository down, slow, truncated, forged, careless; old registers restored',
+      'required and best-effort snapshots; the repository down, slow, truncated, ' +
+      'forged, careless; old registers restored',
     servers: [3, 5],
     logs: 1,
     segments: [1, 5],

@@ -47,7 +47,10 @@ export interface RecoveryRequest {
   readonly killAt?: { readonly call: number; readonly lastHappens: boolean };
   /** The run that was killed, to be resumed. */
   readonly resume?: Started;
-  /** Called with the new process before it does anything, to cut it off from the servers that it must not reach. */
+  /**
+   * Called with the new process before it does anything, to cut it off from the servers that it must not
+   * reach.
+   */
   readonly isolate: (process: SimProcess) => void;
 }
 
@@ -155,7 +158,10 @@ async function plan(world: World, process: SimProcess, wish: RecoveryRequest): P
 /** A side of one fork may be forked again. */
 const MOST_CHOICES = 4;
 
-/** Keeps a random side of every fork, because nothing on the servers shows which side the applications relied on. */
+/**
+ * Keeps a random side of every fork, because nothing on the servers shows which side the applications relied
+ * on.
+ */
 function withSides(
   world: World,
   forked: RebuildPlan,

@@ -27,8 +27,8 @@ export function reportOf(result: RunResult): RunReport {
 }
 
 /**
- * If every server is back and no disk was ever lost or damaged, all evidence is intact. Only one chain is then
- * possible, and a recovery that does not prove it is over-cautious.
+ * If every server is back and no disk was ever lost or damaged, all evidence is intact. Only one chain is
+ * then possible, and a recovery that does not prove it is over-cautious.
  */
 function returnedOf({
   record: { world, recoveries },

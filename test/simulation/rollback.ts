@@ -8,12 +8,12 @@ import type { World } from './sim/world.ts';
 import { expected, type Plane, pause, recordAppend, work } from './workload.ts';
 
 /**
- * The register is copied, the log is reconfigured, the copy is restored, and the log is reconfigured again, each time
- * with different servers down. Then the MetaStore is lost, and a rebuild is planned several times, again with different
- * servers down.
+ * The register is copied, the log is reconfigured, the copy is restored, and the log is reconfigured again,
+ * each time with different servers down. Then the MetaStore is lost, and a rebuild is planned several times,
+ * again with different servers down.
  *
- * A forked log has two entries at one position, whatever a recovery does. These runs therefore end with the plans, and
- * `checkers/provenHidesNoSide.ts` checks them.
+ * A forked log has two entries at one position, whatever a recovery does. These runs therefore end with the
+ * plans, and `checkers/provenHidesNoSide.ts` checks them.
  */
 export async function liveThroughRollback(world: World, plane: Plane): Promise<RunRecord> {
   const rng = world.rng('rollback');
@@ -50,8 +50,8 @@ export async function liveThroughRollback(world: World, plane: Plane): Promise<R
 const PLANS = 3;
 
 /**
- * Usually picks the servers that know of the reconfiguration, because the log can fork unnoticed only while they are
- * down.
+ * Usually picks the servers that know of the reconfiguration, because the log can fork unnoticed only while
+ * they are down.
  */
 function drawDown(informed: readonly ServerId[], all: readonly ServerId[], rng: Rng): ServerId[] {
   if (rng.chance(0.6)) return [...informed];
@@ -84,7 +84,9 @@ async function setDown(world: World, down: readonly ServerId[]): Promise<void> {
   await pause(world, 3_000);
 }
 
-/** A new client, without a cached chain, reconfigures the log and appends to it. Either step may be refused. */
+/**
+ * A new client, without a cached chain, reconfigures the log and appends to it. Either step may be refused.
+ */
 async function moveOn(world: World, log: LogId, metaStore: string): Promise<void> {
   const process = world.process('mover');
   const client = world.client(log, { metaStore, process, mayReconfigure: false });

@@ -16,7 +16,9 @@ export interface RunRecord {
   readonly world: World;
   readonly recoveries: readonly Recovery[];
   readonly aftermath: Aftermath | undefined;
-  /** The final entries of each log. A log is absent if no control plane is left or if it could not be read. */
+  /**
+   * The final entries of each log. A log is absent if no control plane is left or if it could not be read.
+   */
   readonly content: ReadonlyMap<LogId, ReadonlyMap<Position, string>>;
   /** The MetaStore through which the final entries were read. */
   readonly plane: string | undefined;
@@ -49,8 +51,8 @@ function nothingOf(world: World): RunRecord {
 const EVENT_LIMIT = 400_000;
 
 /**
- * Runs one seed: creates a cluster, runs the workload, the faults, the disaster, the recovery and a final workload, and
- * then runs the checkers.
+ * Runs one seed: creates a cluster, runs the workload, the faults, the disaster, the recovery and a final
+ * workload, and then runs the checkers.
  */
 export async function runSeed(profile: string, seed: number, options: RunOptions = {}): Promise<RunResult> {
   const drawn = scenarioOf(profile, seed, options.off);

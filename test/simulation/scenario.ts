@@ -45,7 +45,8 @@ export interface Scenario {
   readonly budget: FaultBudget;
   readonly disaster: Disaster;
   /**
-   * The number of servers that do not respond to the recovery, because they are dead, are cut off or have a new disk.
+   * The number of servers that do not respond to the recovery, because they are dead, are cut off or have a
+   * new disk.
    */
   readonly silent: number;
   readonly wipedAtDisaster: number;
@@ -65,12 +66,13 @@ export interface Scenario {
   /** Unreachable servers come back while the recovery runs. */
   readonly returns: boolean;
   /**
-   * The disaster strikes at the n-th moment of this kind. If unset, it strikes when the workload is done, or at a
-   * random time.
+   * The disaster strikes at the n-th moment of this kind. If unset, it strikes when the workload is done, or
+   * at a random time.
    */
   readonly strike?: { readonly moment: Moment; readonly count: number };
   /**
-   * Which servers are unreachable: any servers, the members of a log's last loglet, or all but one of those members.
+   * Which servers are unreachable: any servers, the members of a log's last loglet, or all but one of those
+   * members.
    */
   readonly silence: 'anybody' | 'last nodeset' | 'last nodeset but one';
   /** Disks that are replaced while the recovery runs or after it. */
@@ -78,20 +80,28 @@ export interface Scenario {
   /** All reconfigurers begin at the same moments. */
   readonly racing: boolean;
   readonly readers: number;
-  /** The disaster strikes at a step of a reconfiguration, and the servers that know of that step become unreachable. */
+  /**
+   * The disaster strikes at a step of a reconfiguration, and the servers that know of that step become
+   * unreachable.
+   */
   readonly worst: boolean;
-  /** The maximum time that the repository takes to process a client's call. A delayed call still takes effect. */
+  /**
+   * The maximum time that the repository takes to process a client's call. A delayed call still takes effect.
+   */
   readonly repositoryDelayMs: number;
   /**
-   * The repository neither lists nor returns its newest documents. This fault is used only if the repository's sole
-   * role is to provide evidence.
+   * The repository neither lists nor returns its newest documents. This fault is used only if the
+   * repository's sole role is to provide evidence.
    */
   readonly staleRepository: boolean;
   /** Client messages that are in flight when the disaster strikes are lost. */
   readonly severed: boolean;
   /** Two operators begin at the same time, each with a separate MetaStore. */
   readonly twins: boolean;
-  /** The first disk that is replaced later is on the old side of the partition, where the old clients can reach it. */
+  /**
+   * The first disk that is replaced later is on the old side of the partition, where the old clients can
+   * reach it.
+   */
   readonly oldSideDisk: boolean;
   /** The number of rounds in which clients request the tail while others end the loglet. */
   readonly tailRounds: number;
@@ -100,8 +110,8 @@ export interface Scenario {
   /** The number of clients that continuously look for orphans while others create loglets. */
   readonly collectors: number;
   /**
-   * The number of commands that an operator runs alongside the clients: reconfigure, seal, repair, retire, fence or
-   * admit.
+   * The number of commands that an operator runs alongside the clients: reconfigure, seal, repair, retire,
+   * fence or admit.
    */
   readonly chores: number;
   /** New clients work on the registers that were rebuilt. */
@@ -110,17 +120,28 @@ export interface Scenario {
   readonly advised: boolean;
   /** The repository is destroyed at the disaster; an empty one can be made at its address. */
   readonly repositoryGone: boolean;
-  /** Before the disaster, an old copy of the register is restored, and the log goes on from it (`rollback.ts`). */
+  /**
+   * Before the disaster, an old copy of the register is restored, and the log goes on from it
+   * (`rollback.ts`).
+   */
   readonly rollback: boolean;
-  /** The logs start with a striped loglet, and reconfigurers switch between the kinds and layouts at random. */
+  /**
+   * The logs start with a striped loglet, and reconfigurers switch between the kinds and layouts at random.
+   */
   readonly striped: boolean;
   /** The cluster has an ensemble for ZooKeeper loglets. */
   readonly ensemble: boolean;
-  /** The number of steps of a mixed history, which replaces the workload and the disaster (`mixed/history.ts`). */
+  /**
+   * The number of steps of a mixed history, which replaces the workload and the disaster
+   * (`mixed/history.ts`).
+   */
   readonly mixedSteps: number;
 }
 
-/** Generates the scenario of a seed. `off` names the features to disable, which is how a failing run is minimized. */
+/**
+ * Generates the scenario of a seed. `off` names the features to disable, which is how a failing run is
+ * minimized.
+ */
 export function scenarioOf(
   profileName: string,
   seed: number,
@@ -209,8 +230,8 @@ const CLOSE = ['last nodeset', 'last nodeset but one'] as const;
 const WORST: readonly Moment[] = ['provisioned', 'installed', 'activated', 'active', 'active', 'stored'];
 
 /**
- * Picks the kind of moment at which the disaster strikes, and which occurrence of it. The count is limited to the
- * estimated number of occurrences in a run with this many segments, so the run usually reaches it.
+ * Picks the kind of moment at which the disaster strikes, and which occurrence of it. The count is limited to
+ * the estimated number of occurrences in a run with this many segments, so the run usually reaches it.
  */
 function strikeOf(rng: Rng, segments: number, worst = false): NonNullable<Scenario['strike']> {
   const moment = rng.pick(worst ? WORST : MOMENTS);

@@ -44,8 +44,8 @@ describe('simulated disasters', () => {
 
 describe('seeds that once failed', () => {
   /**
-   * A change to the simulator may change the scenario of a seed. The unit test for the bug then remains as its
-   * regression test.
+   * A change to the simulator may change the scenario of a seed. The unit test for the bug then remains as
+   * its regression test.
    */
   test.each([
     ['quorums', 31],

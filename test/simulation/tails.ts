@@ -20,8 +20,8 @@ interface Round {
 }
 
 /**
- * Queries the tail at the worst moments: from several clients at once after the sequencer has died, and while the
- * sequencer is idle.
+ * Queries the tail at the worst moments: from several clients at once after the sequencer has died, and while
+ * the sequencer is idle.
  */
 export async function tailRounds(
   world: World,
@@ -43,9 +43,9 @@ export async function tailRounds(
 }
 
 /**
- * A member misses the last entries, the sequencer dies, and several clients seal the loglet at the same time, each
- * reaching different survivors. Each client infers its own tail, but all must return the position at which the winner's
- * successor starts.
+ * A member misses the last entries, the sequencer dies, and several clients seal the loglet at the same time,
+ * each reaching different survivors. Each client infers its own tail, but all must return the position at
+ * which the winner's successor starts.
  */
 async function sequencerDies(round: Round): Promise<void> {
   const { world, rng, sequencer, others } = round;
@@ -70,9 +70,9 @@ async function sequencerDies(round: Round): Promise<void> {
 }
 
 /**
- * A client that cannot reach the sequencer seals the loglet. The sequencer is idle, so it never learns of the seal. A
- * reader that opened the log earlier then asks it for the tail, and must not get a stale answer now that the log
- * continues in another loglet.
+ * A client that cannot reach the sequencer seals the loglet. The sequencer is idle, so it never learns of the
+ * seal. A reader that opened the log earlier then asks it for the tail, and must not get a stale answer now
+ * that the log continues in another loglet.
  */
 async function sequencerIdles(round: Round): Promise<void> {
   const { world, rng, log, sequencer } = round;

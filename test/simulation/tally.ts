@@ -12,12 +12,14 @@ export interface Tally {
   readonly invariants: Record<string, number>;
   readonly errors: Record<string, number>;
   /**
-   * The number of logs for which enumerating the evidence leaves exactly one chain. `overCautious` counts those that
-   * were refused anyway.
+   * The number of logs for which enumerating the evidence leaves exactly one chain. `overCautious` counts
+   * those that were refused anyway.
    */
   oneChain: number;
   readonly overCautious: Record<string, number>;
-  /** The number of logs whose servers all came back intact. `returnedRefused` counts those that were refused. */
+  /**
+   * The number of logs whose servers all came back intact. `returnedRefused` counts those that were refused.
+   */
   returned: number;
   returnedRefused: number;
 }

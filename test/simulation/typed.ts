@@ -23,8 +23,8 @@ export interface Typist {
 }
 
 /**
- * Runs a command line exactly as it was printed, using the production operations. A printed command that cannot be run
- * is a bug.
+ * Runs a command line exactly as it was printed, using the production operations. A printed command that
+ * cannot be run is a bug.
  */
 export async function typed(world: World, typist: Typist, line: string): Promise<void> {
   const [program, verb, ...rest] = line.split(' ');
@@ -84,8 +84,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 /**
- * Runs the command for each named log in turn, or with `--all` for each log that needs it. In the simulation, each log
- * gets its own journal.
+ * Runs the command for each named log in turn, or with `--all` for each log that needs it. In the simulation,
+ * each log gets its own journal.
  */
 async function ofLogs(
   world: World,

@@ -24,7 +24,10 @@ export interface Loglet {
   readonly installed: boolean;
   /** Whether a snapshot lists the loglet. */
   readonly listed: boolean;
-  /** Whether a close record names the loglet as the successor, which shows that it was active on a commit quorum. */
+  /**
+   * Whether a close record names the loglet as the successor, which shows that it was active on a commit
+   * quorum.
+   */
   readonly closedInFavour: boolean;
   /** Whether its activation waits for a required snapshot in the repository that was read. */
   readonly bound: boolean;
@@ -33,8 +36,8 @@ export interface Loglet {
 }
 
 /**
- * Returns the reason why the enumeration cannot judge this evidence, if there is one. The enumeration covers only a
- * single control plane with no earlier recovery and no damage.
+ * Returns the reason why the enumeration cannot judge this evidence, if there is one. The enumeration covers
+ * only a single control plane with no earlier recovery and no damage.
  */
 export function unjudged(observation: Observation, logId: LogId): string | undefined {
   if (observation.rejected.length > 0) return 'rejected evidence';
@@ -128,11 +131,11 @@ export function visibleLoglets(observation: Observation, logId: LogId): Map<Logl
 }
 
 /**
- * Whether the repository lacks a loglet that it should list. If so, it lost or never received a required snapshot, and
- * the absence of a snapshot proves nothing.
+ * Whether the repository lacks a loglet that it should list. If so, it lost or never received a required
+ * snapshot, and the absence of a snapshot proves nothing.
  *
- * A loglet that waits for its snapshot accepts no entries until it is listed. Neither such a loglet nor one with
- * `bindsNext` is ended before it is listed.
+ * A loglet that waits for its snapshot accepts no entries until it is listed. Neither such a loglet nor one
+ * with `bindsNext` is ended before it is listed.
  */
 export function brokenPromise(loglets: ReadonlyMap<LogletId, Loglet>): boolean {
   return [...loglets.values()].some((one) => {

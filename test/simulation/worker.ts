@@ -16,12 +16,16 @@ export interface Share {
   readonly advised?: boolean;
 }
 
-/** Runs a share of the seeds. An unhandled promise rejection counts as a violation in the run in which it occurs. */
+/**
+ * Runs a share of the seeds. An unhandled promise rejection counts as a violation in the run in which it
+ * occurs.
+ */
 export async function runShare(
   share: Share,
   tell: (run: RunReport) => boolean | Promise<boolean>,
 ): Promise<void> {
-  // A run creates thousands of expected timeout errors, so stack traces are turned off. Replay the seed to see them.
+  // A run creates thousands of expected timeout errors, so stack traces are turned off. Replay the seed to
+  // see them.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   const forgotten: string[] = [];

@@ -32,9 +32,9 @@ export interface Load {
 export type Caches = Map<LogId, Chain>;
 
 /**
- * Returns false if a log cannot be created. This happens when an earlier attempt was killed, only one of its copies is
- * left, and the servers with the other copies have new disks. It is then impossible to prove that the loglet never
- * accepted an entry, and a new log with the same name could hide an old one.
+ * Returns false if a log cannot be created. This happens when an earlier attempt was killed, only one of its
+ * copies is left, and the servers with the other copies have new disks. It is then impossible to prove that
+ * the loglet never accepted an entry, and a new log with the same name could hide an old one.
  */
 export async function createLogs(world: World): Promise<boolean> {
   for (const [turn, log] of world.logIds.entries()) {
@@ -193,8 +193,8 @@ async function reconfigurer(
 }
 
 /**
- * Collects orphans during reconfigurations. A loglet that is about to enter the register must never be mistaken for an
- * orphan.
+ * Collects orphans during reconfigurations. A loglet that is about to enter the register must never be
+ * mistaken for an orphan.
  */
 async function collector(actor: Actor, plane: Plane, load: Load): Promise<void> {
   const { world, rng } = actor;

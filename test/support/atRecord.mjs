@@ -1,5 +1,5 @@
-// Load this with `node --import`. It kills the process with SIGKILL as soon as the Nth record of a run's journal is
-// durable. The production code has no hook for this.
+// Load this with `node --import`. It kills the process with SIGKILL as soon as the Nth record of a run's
+// journal is durable. The production code has no hook for this.
 //
 //   - TEST_AT_RECORD is N.
 //   - If TEST_AT_RECORD_LIKE is set, only records that contain its text are counted.

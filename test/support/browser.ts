@@ -5,8 +5,8 @@ import { pathToFileURL } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
 /**
- * Turns off the browser's background services. They would contact their own hosts, and the tests check that no requests
- * are made.
+ * Turns off the browser's background services. They would contact their own hosts, and the tests check that
+ * no requests are made.
  */
 const QUIET = [
   ...['--no-sandbox', '--disable-gpu', '--disable-quic', '--no-first-run'],
@@ -31,7 +31,10 @@ export interface Seen extends Found {
   readonly screenshotBytes: number;
 }
 
-/** This code runs in the browser. It is a string because the browser's types are not available in this project. */
+/**
+ * This code runs in the browser. It is a string because the browser's types are not available in this
+ * project.
+ */
 const MEASURE = `(() => {
   const figures = [...document.querySelectorAll('[role=img]')];
   const isBroken = (figure) => figure.getBoundingClientRect().height < 20 || !figure.getAttribute('aria-label');

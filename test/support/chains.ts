@@ -8,7 +8,8 @@ const STORE = storeId('22222222-2222-4222-8222-222222222222');
 const PROCESS = incarnation('33333333-3333-4333-8333-333333333333');
 
 /**
- * Returns a healthy chain at version 1 with one server and one segment. Tests override the fields that they care about.
+ * Returns a healthy chain at version 1 with one server and one segment. Tests override the fields that they
+ * care about.
  */
 export function aChain(difference: Partial<Chain> = {}): Chain {
   return {
@@ -27,8 +28,8 @@ export function aChain(difference: Partial<Chain> = {}): Chain {
 }
 
 /**
- * Returns the next version of the chain, with a new segment that starts `entries` positions after the start of the last
- * one.
+ * Returns the next version of the chain, with a new segment that starts `entries` positions after the start
+ * of the last one.
  */
 export function extended(chain: Chain, entries = 10n): Chain {
   const last = lastSegment(chain);

@@ -25,11 +25,13 @@ export interface CliOptions {
   readonly cwd?: string;
   /** Sends SIGKILL as soon as this many records of the run's journal are durable. */
   readonly killAtRecord?: number;
-  /** Pauses the command as soon as this many records of the run's journal are durable, until `goOn` is called. */
+  /**
+   * Pauses the command as soon as this many records of the run's journal are durable, until `goOn` is called.
+   */
   readonly holdAtRecord?: number;
   /**
-   * Sends SIGKILL right after the first reply to the n-th kind of server call, counting kinds in the order in which
-   * they occur.
+   * Sends SIGKILL right after the first reply to the n-th kind of server call, counting kinds in the order in
+   * which they occur.
    */
   readonly killAtCall?: number;
 }
@@ -92,8 +94,8 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
 }
 
 /**
- * Creates a private `TMPDIR` for one command, so that a test can see which files it leaves behind. The directory of
- * reserved ports stays shared.
+ * Creates a private `TMPDIR` for one command, so that a test can see which files it leaves behind. The
+ * directory of reserved ports stays shared.
  */
 export async function ownTmpdir(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-tmp-'));
@@ -125,16 +127,16 @@ export class CliSandbox {
   }
 
   /**
-   * Runs a command against this cluster and returns the result, whatever the exit code. By default the command runs in
-   * this process from the sources, which takes a tenth of the time. It gets its own process if the options require one:
-   * to kill or pause it, or to set its environment or working directory.
+   * Runs a command against this cluster and returns the result, whatever the exit code. By default the
+   * command runs in this process from the sources, which takes a tenth of the time. It gets its own process
+   * if the options require one: to kill or pause it, or to set its environment or working directory.
    */
   async run(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
     const place = args[0] === 'sandbox' ? ['--dir', this.dir] : ['--config', join(this.dir, 'vlog-dr.yaml')];
     const all = args.includes('--dir') || args.includes('--config') ? args : [...args, ...place];
     const { stdin, ...forProcess } = options;
-    // `init` writes no `stateDir`. Without this variable, all sandboxes with such a configuration would share one lock
-    // in the user's home directory.
+    // `init` writes no `stateDir`. Without this variable, all sandboxes with such a configuration would share
+    // one lock in the user's home directory.
     const env = { XDG_STATE_HOME: this.file('home'), ...options.env };
     if (Object.keys(forProcess).length > 0) return await runCli(all, { ...options, env });
     const result = await runMain(all, { env: { ...process.env, ...env }, stdin: stdin ?? '' });
@@ -175,7 +177,8 @@ export class CliSandbox {
   }
 
   /**
-   * Kills an etcd member, and waits until the others have elected a leader, because they accept no writes before that.
+   * Kills an etcd member, and waits until the others have elected a leader, because they accept no writes
+   * before that.
    */
   async killMember(id: string): Promise<void> {
     await this.must(0, 'sandbox', 'kill', id);
@@ -238,7 +241,8 @@ export class Load {
 }
 
 /**
- * Waits briefly for a file to change. It uses a timer because a watcher could be set up after the change and miss it.
+ * Waits briefly for a file to change. It uses a timer because a watcher could be set up after the change and
+ * miss it.
  */
 function changeOf(path: string): Promise<unknown> {
   return new Promise((resolve) => setTimeout(resolve, 50, path));

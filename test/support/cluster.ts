@@ -46,8 +46,8 @@ export interface World {
 }
 
 /**
- * A cluster that runs in this process and in virtual time, with the production servers and clients on the in-memory
- * drivers.
+ * A cluster that runs in this process and in virtual time, with the production servers and clients on the
+ * in-memory drivers.
  */
 export class TestCluster {
   readonly clock = new VirtualClock();
@@ -125,7 +125,8 @@ export class TestCluster {
   }
 
   /**
-   * Records that an operator has accepted the loss of all entries starting at `from`. The log is not reconfigured yet.
+   * Records that an operator has accepted the loss of all entries starting at `from`. The log is not
+   * reconfigured yet.
    */
   async acceptLoss(from: Position): Promise<void> {
     const chain = await this.metaStore.get(LOG);

@@ -8,8 +8,9 @@ const OPTIONS =
   '--ignoreConfig --noCheck --target es2023 --module nodenext --rewriteRelativeImportExtensions --rootDir .';
 
 /**
- * Compiles a TypeScript program and its imports so that it can run in a separate process, and returns the file to pass
- * to `node`. It always compiles the current sources and never uses an older build. The caller must delete `dir`.
+ * Compiles a TypeScript program and its imports so that it can run in a separate process, and returns the
+ * file to pass to `node`. It always compiles the current sources and never uses an older build. The caller
+ * must delete `dir`.
  */
 export async function compile(entry: string): Promise<{ dir: string; file: string }> {
   await mkdir(join(ROOT, '.cache'), { recursive: true });

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import http2 from 'node:http2';
 
 /**
- * Load this with `node --import`. When the process exits, it writes the number of its HTTP and gRPC requests for each
- * path to the file in REQUEST_COUNTS. A request counts even if its server is down.
+ * Load this with `node --import`. When the process exits, it writes the number of its HTTP and gRPC requests
+ * for each path to the file in REQUEST_COUNTS. A request counts even if its server is down.
  */
 const counts = {};
 

@@ -1,11 +1,14 @@
 import { Session } from 'node:inspector/promises';
 
-/** Array methods that scan or copy an array without calling back, so that a profile would count them as one step. */
+/**
+ * Array methods that scan or copy an array without calling back, so that a profile would count them as one
+ * step.
+ */
 const SCANS = ['includes', 'indexOf', 'slice', 'concat'] as const;
 
 /**
- * Counts the work that `run` does in `src`: the calls of its functions, including callbacks, and the array elements that
- * it scans. Unlike a duration, the count does not depend on the machine or its load.
+ * Counts the work that `run` does in `src`: the calls of its functions, including callbacks, and the array
+ * elements that it scans. Unlike a duration, the count does not depend on the machine or its load.
  */
 export async function countWork(run: () => unknown): Promise<number> {
   const session = new Session();

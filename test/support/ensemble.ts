@@ -21,7 +21,10 @@ export interface EnsembleWorld {
   client(): VirtualLog;
 }
 
-/** Starts a cluster in memory with an admitted ensemble and one empty log. Its loglets need at least two LogServers. */
+/**
+ * Starts a cluster in memory with an admitted ensemble and one empty log. Its loglets need at least two
+ * LogServers.
+ */
 export async function startWithEnsemble(world: World = {}): Promise<EnsembleWorld> {
   const durability = world.durability ?? { kind: 'all' };
   const nextRules = [{ durability, minNodesetSize: 2, minZones: 0 }, ensembleRule(ZK)];

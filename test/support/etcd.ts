@@ -145,8 +145,9 @@ export class Etcd {
   /** Replaces a member with an empty learner, as the first half of a replacement does. Returns its id. */
   async replaceByLearner(name: string): Promise<string> {
     const voter = this.#members.find((one) => one.name !== name)?.endpoint;
-    // etcd refuses a change of its members until all of them have been connected for five seconds, and never answers
-    // one that it forwarded to a leader that has gone. So each change is repeated until the member list shows it.
+    // etcd refuses a change of its members until all of them have been connected for five seconds, and never
+    // answers one that it forwarded to a leader that has gone. So each change is repeated until the member
+    // list shows it.
     const call = <T>(path: string, body: object) =>
       this.call<T>(`/v3/cluster/member/${path}`, body, voter, 5_000).catch(() => undefined);
     const findMember = async () => {

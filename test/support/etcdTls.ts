@@ -7,8 +7,8 @@ import type { EtcdTls } from './etcd.ts';
 const run = promisify(execFile);
 
 /**
- * Creates a CA in `dir`, a server certificate for 127.0.0.1 and a client certificate. `expired` selects a certificate
- * that is issued a week ago and valid for one day, which requires `faketime`.
+ * Creates a CA in `dir`, a server certificate for 127.0.0.1 and a client certificate. `expired` selects a
+ * certificate that is issued a week ago and valid for one day, which requires `faketime`.
  */
 export async function makeCertificates(
   dir: string,

@@ -42,8 +42,8 @@ import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts'
 import { type Reconstruction, reconstructLog } from '../../src/core/reconstruct/reconstruct.ts';
 
 /**
- * A model of the true state of a cluster with one log, and of the evidence that a recovery would see. A test builds its
- * failure scenario one protocol step at a time. The model makes no decisions of its own.
+ * A model of the true state of a cluster with one log, and of the evidence that a recovery would see. A test
+ * builds its failure scenario one protocol step at a time. The model makes no decisions of its own.
  */
 export const CLUSTER = clusterId('c1');
 export const LOG = logId('orders');
@@ -133,7 +133,8 @@ export class World {
   }
 
   /**
-   * Creates a successor to the current chain, or to an earlier one, and provisions it on every store of its nodeset.
+   * Creates a successor to the current chain, or to an earlier one, and provisions it on every store of its
+   * nodeset.
    */
   successor(name: string, shape: Shape = {}, chain = this.chain): Descriptor {
     return this.keep(this.drafted(name, shape, chain));
@@ -245,7 +246,9 @@ export class World {
     };
   }
 
-  /** Writes the register as it is after an operator has accepted the loss of all entries starting at `from`. */
+  /**
+   * Writes the register as it is after an operator has accepted the loss of all entries starting at `from`.
+   */
   acceptLoss(from: bigint): void {
     const { version, segments } = this.chain;
     const loss = { from, fencedOutside: [], reason: 'test' };

@@ -20,9 +20,9 @@ export function around<T extends object>(target: T, lead: (name: string, call: (
 }
 
 /**
- * Simulates a process that dies after a fixed number of calls, counted across all ports that share this object.
- * `lastHappens` decides whether the fatal call takes effect. Every later call fails, so the process does nothing more,
- * whatever was in flight.
+ * Simulates a process that dies after a fixed number of calls, counted across all ports that share this
+ * object. `lastHappens` decides whether the fatal call takes effect. Every later call fails, so the process
+ * does nothing more, whatever was in flight.
  */
 export class Life {
   #left: number;
@@ -63,7 +63,10 @@ export function failingWith<T extends object>(port: T, error: Error): T {
   });
 }
 
-/** Returns a rejected promise that is also a failing async iterable, so that it fits both kinds of port method. */
+/**
+ * Returns a rejected promise that is also a failing async iterable, so that it fits both kinds of port
+ * method.
+ */
 function died(error: Error = new Killed()): unknown {
   const rejected = Promise.reject(error);
   return Object.assign(rejected, { [Symbol.asyncIterator]: () => ({ next: () => rejected }) });

@@ -19,8 +19,8 @@ import { admit, newJournal, repair } from './repairs.ts';
 const MOST_COMMANDS = 15;
 
 /**
- * Runs the commands that `assess` proposes for a log, with every consent, until it proposes none. Returns their verbs.
- * Throws if a command is refused, or if the advice does not end.
+ * Runs the commands that `assess` proposes for a log, with every consent, until it proposes none. Returns
+ * their verbs. Throws if a command is refused, or if the advice does not end.
  */
 export async function followAdvice(ops: Cluster, log = LOG): Promise<string[]> {
   const verbs: string[] = [];

@@ -31,9 +31,9 @@ export interface SignedWorld {
 }
 
 /**
- * Creates a cluster whose repository holds every kind of object, all signed with a key that has since been revoked. Its
- * MetaStore is lost and its unreachable servers could host a successor, so only the repository can prove that no
- * successor exists.
+ * Creates a cluster whose repository holds every kind of object, all signed with a key that has since been
+ * revoked. Its MetaStore is lost and its unreachable servers could host a successor, so only the repository
+ * can prove that no successor exists.
  */
 export async function signedWorld(): Promise<SignedWorld> {
   const below = new MemoryRepository();
@@ -58,7 +58,8 @@ interface Said {
 }
 
 /**
- * Writes forged objects of every kind. It models an attacker who has this software and full knowledge of the cluster.
+ * Writes forged objects of every kind. It models an attacker who has this software and full knowledge of the
+ * cluster.
  */
 export async function writeLies(world: TestCluster, repository: Repository): Promise<void> {
   const snapshots = snapshotsIn(world, repository);
@@ -116,7 +117,10 @@ function entriesThatSay(says: string): Entry[] {
   });
 }
 
-/** Returns, as text, everything that a reader would take from this repository: verdicts, entries and addresses. */
+/**
+ * Returns, as text, everything that a reader would take from this repository: verdicts, entries and
+ * addresses.
+ */
 export async function whatIsBelieved(world: TestCluster, repository: Repository): Promise<string> {
   const snapshots = snapshotsIn(world, repository);
   const into = new MemoryMetaStore();

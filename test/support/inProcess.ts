@@ -12,8 +12,8 @@ export interface InProcessOptions {
 }
 
 /**
- * Runs `main` from the sources in this process. This is faster than a child process, and behaves the same except for
- * signals.
+ * Runs `main` from the sources in this process. This is faster than a child process, and behaves the same
+ * except for signals.
  */
 export async function runMain(
   args: readonly string[],

@@ -24,8 +24,8 @@ export interface Story<Plan> {
 const MANY = 600;
 
 /**
- * Kills an apply at each of its calls in turn, either before the call is sent or after it takes effect, and resumes it
- * from its journal. Returns the distinct final states and the number of calls that an apply makes.
+ * Kills an apply at each of its calls in turn, either before the call is sent or after it takes effect, and
+ * resumes it from its journal. Returns the distinct final states and the number of calls that an apply makes.
  */
 export async function killedEverywhere<Plan>(
   story: Story<Plan>,

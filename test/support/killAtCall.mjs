@@ -1,5 +1,6 @@
-// Load this with `node --import`. It kills the process with SIGKILL at the first response of the Nth group of requests,
-// where N is TEST_KILL_AT_CALL. A group is a run of consecutive responses for the same method and path.
+// Load this with `node --import`. It kills the process with SIGKILL at the first response of the Nth group of
+// requests, where N is TEST_KILL_AT_CALL. A group is a run of consecutive responses for the same method and
+// path.
 //
 // At that point, the group's requests to the other servers may be complete, in progress or not yet sent.
 import { subscribe } from 'node:diagnostics_channel';

@@ -16,8 +16,8 @@ export type Layout = keyof typeof LAYOUTS;
 export const EVERY_LAYOUT = Object.keys(LAYOUTS) as Layout[];
 
 /**
- * Starts four LogServers, an ensemble and a repository in memory. Log 1 has the entry `first` in a native segment, and
- * continues in an empty loglet of the given layout.
+ * Starts four LogServers, an ensemble and a repository in memory. Log 1 has the entry `first` in a native
+ * segment, and continues in an empty loglet of the given layout.
  */
 export async function logEndingIn(layout: Layout, difference: World = {}) {
   const world = await startWithEnsemble({
@@ -40,7 +40,9 @@ export async function logEndingIn(layout: Layout, difference: World = {}) {
     last,
     append: (...texts: string[]) => client().append(payloads(...texts)),
     backUp: async () => (await backupData({ cluster: ops, archive }, [LOG]))[0],
-    /** Copies the data of the last loglet's stores, and returns a function that restarts them from that copy. */
+    /**
+     * Copies the data of the last loglet's stores, and returns a function that restarts them from that copy.
+     */
     takeCopy(): () => void {
       if (layout === 'zookeeper') return zookeeper.takeCopy();
       const copies = last.nodeset.map(({ serverId }) => cluster.server(serverId).takeCopy());

@@ -5,8 +5,8 @@ import { incarnation, logletId, serverId, storeId } from '../../src/core/ids.ts'
 import { aChain } from './chains.ts';
 
 /**
- * Chains that compress as badly as real ones can: every id is random, every loglet has a new sequencer process, and
- * nodesets are drawn from many servers. The same index always gives the same segment.
+ * Chains that compress as badly as real ones can: every id is random, every loglet has a new sequencer
+ * process, and nodesets are drawn from many servers. The same index always gives the same segment.
  */
 const SERVERS = 30;
 const BASE32 = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
@@ -15,7 +15,10 @@ const noise = (seed: string): Buffer => createHash('sha512').update(seed).digest
 
 export function randomUuid(seed: string): string {
   const hex = noise(seed).toString('hex');
-  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
+  return (
+    `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-8${hex.slice(17, 20)}-` +
+    `${hex.slice(20, 32)}`
+  );
 }
 
 const MEMBERS = Array.from(

@@ -6,9 +6,9 @@ import { Build, CHECKOUT } from '../compat/support/build.ts';
 import { temporaryDir } from '../compat/support/fixtures.ts';
 
 /**
- * Starts a cluster whose servers run the build `servers`, loses one server and the MetaStore, and rebuilds the
- * MetaStore with the current code. Checks that every log is restored, and returns the number of requests that the
- * rebuild sent to each route.
+ * Starts a cluster whose servers run the build `servers`, loses one server and the MetaStore, and rebuilds
+ * the MetaStore with the current code. Checks that every log is restored, and returns the number of requests
+ * that the rebuild sent to each route.
  */
 export async function rebuildManyLogs(
   servers: Build,

@@ -10,7 +10,9 @@ import { Etcd } from './etcd.ts';
 
 const run = promisify(execFile);
 
-/** A point-in-time copy of a sandbox's MetaStore. The copy serves requests while the original keeps running. */
+/**
+ * A point-in-time copy of a sandbox's MetaStore. The copy serves requests while the original keeps running.
+ */
 export class OldMetaStore {
   /** For `--from-metastore`. */
   readonly address: string;

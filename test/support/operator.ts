@@ -7,10 +7,14 @@ import type { CliResult, CliSandbox } from './cli.ts';
 const MOST_LOOKS = 40;
 const MOST_IN_A_ROW = 12;
 /**
- * On average, one in this many `--apply` commands is killed partway. The operator then assesses again and continues.
+ * On average, one in this many `--apply` commands is killed partway. The operator then assesses again and
+ * continues.
  */
 const ONE_IS_KILLED_OF = 6;
-/** The limit on how often the same advice may repeat. A repeat is tolerated because a server may have been slow. */
+/**
+ * The limit on how often the same advice may repeat. A repeat is tolerated because a server may have been
+ * slow.
+ */
 const PATIENCE = 2;
 /** Read-only commands, which only give more detail or ask questions. */
 const LOOKS_ONLY =
@@ -28,8 +32,8 @@ export interface Known {
 }
 
 /**
- * A simulated operator who runs the suggested commands verbatim until there are no more, and records the losses that
- * were reported.
+ * A simulated operator who runs the suggested commands verbatim until there are no more, and records the
+ * losses that were reported.
  */
 export class Operator {
   readonly known: Known = { majorityGone: false, repositoryGone: undefined, gone: new Set() };
@@ -49,8 +53,8 @@ export class Operator {
   }
 
   /**
-   * Follows the advice of `assess`. `isAll` means that no more servers will return, so the operator gives every consent
-   * that is requested.
+   * Follows the advice of `assess`. `isAll` means that no more servers will return, so the operator gives
+   * every consent that is requested.
    */
   async follow(isAll: boolean): Promise<void> {
     let before = '';
@@ -68,8 +72,8 @@ export class Operator {
   }
 
   /**
-   * Runs the commands, and those that they suggest in turn. Returns false if the operator cannot continue until a
-   * server returns.
+   * Runs the commands, and those that they suggest in turn. Returns false if the operator cannot continue
+   * until a server returns.
    */
   async #type(lines: readonly string[], isAll: boolean): Promise<boolean> {
     const queue = [...lines];
@@ -118,8 +122,8 @@ export class Operator {
   }
 
   /**
-   * Some playbooks first ask for facts that only the operator knows. This returns the commands that they would then
-   * run.
+   * Some playbooks first ask for facts that only the operator knows. This returns the commands that they
+   * would then run.
    */
   #fromPlaybook({ stdout }: CliResult): string[] | undefined {
     const { known } = this;
@@ -140,8 +144,8 @@ export class Operator {
   }
 
   /**
-   * Returns the newly accepted losses at the end of a loglet. Each is returned only once, because a loss from an
-   * earlier round must not excuse entries that were written since.
+   * Returns the newly accepted losses at the end of a loglet. Each is returned only once, because a loss from
+   * an earlier round must not excuse entries that were written since.
    */
   #newlyRecorded({ findings }: Assessment): Stated[] {
     return findings.flatMap(({ code, logId, logletId, message }) => {
@@ -155,8 +159,8 @@ export class Operator {
   }
 
   /**
-   * Throws if any problem remains that could be fixed. Returns the surviving logs: a log that lost its register and all
-   * its disks leaves no trace.
+   * Throws if any problem remains that could be fixed. Returns the surviving logs: a log that lost its
+   * register and all its disks leaves no trace.
    */
   async mustBeHealthy(): Promise<string[]> {
     const { findings, logs } = await this.observe();
@@ -185,8 +189,8 @@ export class Operator {
   }
 
   /**
-   * Reads back every acknowledged entry. Entries that were reported as lost are removed from the record, and any other
-   * loss is a failure.
+   * Reads back every acknowledged entry. Entries that were reported as lost are removed from the record, and
+   * any other loss is a failure.
    */
   async readBack(): Promise<void> {
     const acked = this.#sandbox.file('acked.jsonl');
@@ -200,7 +204,8 @@ export class Operator {
     const silent = lost.filter((one) => !isStated(one, stated));
     if (silent.length > 0)
       throw new Error(
-        `${silent.length} of ${lost.length} lost entries were never stated: ${JSON.stringify(silent.slice(0, 3), undefined, 1)}`,
+        `${silent.length} of ${lost.length} lost entries were never stated: ` +
+          `${JSON.stringify(silent.slice(0, 3), undefined, 1)}`,
       );
     this.story.push(`${lost.length} entries were lost, as stated`);
     const gone = new Set(lost.map((one) => `${one.logId}:${one.position}:${one.expected}`));
@@ -214,8 +219,8 @@ export class Operator {
 }
 
 /**
- * Whether the loss of this entry was reported. The problem may be `different`, because the log reuses positions that
- * were given up.
+ * Whether the loss of this entry was reported. The problem may be `different`, because the log reuses
+ * positions that were given up.
  */
 function isStated({ logId, position, problem }: LostEntry, stated: readonly Stated[]): boolean {
   const at = BigInt(position);
@@ -243,7 +248,9 @@ function statedIn({ logs }: Assessment): Stated[] {
   );
 }
 
-/** Whether the command completed. Exit code 3 means that it did, but that the cluster still needs attention. */
+/**
+ * Whether the command completed. Exit code 3 means that it did, but that the cluster still needs attention.
+ */
 function isDone({ code }: CliResult): boolean {
   return code === 0 || code === 3;
 }

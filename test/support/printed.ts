@@ -35,8 +35,8 @@ function problemFound(command: string): string | undefined {
 }
 
 /**
- * Throws unless every printed command can be pasted into a shell. It must parse, contain no placeholder, and select the
- * cluster with the same flags as the command that printed it.
+ * Throws unless every printed command can be pasted into a shell. It must parse, contain no placeholder, and
+ * select the cluster with the same flags as the command that printed it.
  */
 export function mustBePasteable(args: readonly string[], printed: string): void {
   if (args.includes('--help') || args[0] === 'completion') return;
@@ -63,7 +63,10 @@ export function mustBePasteable(args: readonly string[], printed: string): void 
   }
 }
 
-/** Returns the commands that are not in backticks. The flags that select the cluster are not added to such commands. */
+/**
+ * Returns the commands that are not in backticks. The flags that select the cluster are not added to such
+ * commands.
+ */
 export function bareCommandsIn(text: string): string[] {
   return [...text.matchAll(/(?<![`"']|\$ |npx |Usage: )\bvlog-dr ([a-z-]+)\b.{0,40}/g)].flatMap(
     ([found, verb = '']) => (VERBS.has(verb) && !OF_NO_CLUSTER.test(found) ? [found] : []),

@@ -7,9 +7,9 @@ import { findRemotePrograms } from './remote/processes.ts';
 import { findGateway } from './s3/packages.ts';
 
 /**
- * Tests that need an external program or server request it here by name. With VLOG_DR_REQUIRE_ALL=1 (set in CI), a
- * missing program fails the suite, so that a passing run cannot hide skipped tests. Otherwise the tests that need it
- * are skipped and the reason is printed.
+ * Tests that need an external program or server request it here by name. With VLOG_DR_REQUIRE_ALL=1 (set in
+ * CI), a missing program fails the suite, so that a passing run cannot hide skipped tests. Otherwise the
+ * tests that need it are skipped and the reason is printed.
  */
 interface External {
   find(): string | undefined;
@@ -31,7 +31,8 @@ const known: Readonly<Record<string, External>> = {
 const warned = new Set<string>();
 
 /**
- * Returns the program's location, or undefined if it is missing. With VLOG_DR_REQUIRE_ALL=1, throws if it is missing.
+ * Returns the program's location, or undefined if it is missing. With VLOG_DR_REQUIRE_ALL=1, throws if it is
+ * missing.
  */
 export function requireProgram(name: string): string | undefined {
   const external = known[name] ?? { find: () => inPath(name), howToGet: `install ${name}` };
@@ -51,8 +52,8 @@ export function needs(name: string): boolean {
 }
 
 /**
- * A `describe` that is skipped unless all the named programs are installed. If it is skipped, its title lists the
- * missing programs.
+ * A `describe` that is skipped unless all the named programs are installed. If it is skipped, its title lists
+ * the missing programs.
  */
 export function describeWith(names: string | readonly string[], title: string, body: () => void): void {
   const missing = [names].flat().filter((name) => !needs(name));

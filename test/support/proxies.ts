@@ -30,7 +30,9 @@ export function pipeTo(address: string, socket: Socket): void {
   target.on('error', () => socket.destroy());
 }
 
-/** Behaves like `kubectl port-forward` or `ssh -L`: it accepts every connection, even if the target is down. */
+/**
+ * Behaves like `kubectl port-forward` or `ssh -L`: it accepts every connection, even if the target is down.
+ */
 export function portForward(address: string): Promise<Listening> {
   return listen(createServer((socket) => pipeTo(address, socket)));
 }

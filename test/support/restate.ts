@@ -27,8 +27,9 @@ interface Written {
 }
 
 /**
- * A Restate cluster of real nodes that runs the bank. It has three partitions unless `--logs` is given, and two deployments, with
- * jobs in flight that are pinned to the older one. A test calls `startJobs` before its disaster and `check` after the recovery.
+ * A Restate cluster of real nodes that runs the bank. It has three partitions unless `--logs` is given, and
+ * two deployments, with jobs in flight that are pinned to the older one. A test calls `startJobs` before its
+ * disaster and `check` after the recovery.
  */
 export class RestateSandbox {
   readonly cli: CliSandbox;
@@ -114,7 +115,9 @@ export class RestateSandbox {
     });
   }
 
-  /** Starts workflows, awakeables, timers and delayed sends. They are in flight until `check` or `finishJobs`. */
+  /**
+   * Starts workflows, awakeables, timers and delayed sends. They are in flight until `check` or `finishJobs`.
+   */
   startJobs(): Promise<void> {
     return startJobs(this.bank);
   }
@@ -123,7 +126,10 @@ export class RestateSandbox {
     return finishJobs(this.bank);
   }
 
-  /** Kills exactly the invocations that a recovery's JSON result lists as stuck. Returns the allowance for `check`. */
+  /**
+   * Kills exactly the invocations that a recovery's JSON result lists as stuck. Returns the allowance for
+   * `check`.
+   */
   async killStuck(result: unknown): Promise<Allowance> {
     const { stuckInvocations = [] } = applicationResultSchema.parse(result);
     return { killed: await this.bank.kill(stuckInvocations.map(({ id }) => id)) };
@@ -138,9 +144,9 @@ export class RestateSandbox {
   }
 
   /**
-   * Waits until a new cluster has moved each log's sequencer to the leader of its partition. If the metadata store were
-   * lost before that, Restate would seal the log for the move and be unable to extend it. Calls would then stop for a
-   * reason unrelated to the test.
+   * Waits until a new cluster has moved each log's sequencer to the leader of its partition. If the metadata
+   * store were lost before that, Restate would seal the log for the move and be unable to extend it. Calls
+   * would then stop for a reason unrelated to the test.
    */
   settled(): Promise<void> {
     return settle(this.cluster, realClock, AbortSignal.timeout(PATIENCE_MS));
@@ -154,7 +160,8 @@ export class RestateSandbox {
   }
 
   /**
-   * Shuts all nodes down cleanly and starts them again, so that the state that the partitions have applied is on disk.
+   * Shuts all nodes down cleanly and starts them again, so that the state that the partitions have applied is
+   * on disk.
    */
   async restart(): Promise<void> {
     const { names } = this;
@@ -190,7 +197,8 @@ export class RestateSandbox {
     const [address = ''] = this.state.logServers.map(({ id }) => this.address(id));
     const request = { log_id: logId, trim_point: (lsn - 1n).toString() };
     const method = 'cluster_ctrl.ClusterCtrlSvc/TrimLog';
-    // Retry, because the first request to a node that has just become the controller has no effect on the chain.
+    // Retry, because the first request to a node that has just become the controller has no effect on the
+    // chain.
     await eventually(`a chain of log ${logId} without its head`, async () => {
       await client.ask(address, { method, request, changes: true });
       return (await this.chains()).logs.get(logId)?.[0]?.base !== 1n;
@@ -199,8 +207,8 @@ export class RestateSandbox {
   }
 
   /**
-   * Adds a segment as an operator would, with all nodes in its nodeset and its sequencer on the partition's leader.
-   * Retries, because Restate may extend the chain first.
+   * Adds a segment as an operator would, with all nodes in its nodeset and its sequencer on the partition's
+   * leader. Retries, because Restate may extend the chain first.
    */
   async reconfigure(logId: number): Promise<void> {
     await eventually(`a new segment of log ${logId}`, () => isDone(this.#extend(logId)));
@@ -275,8 +283,8 @@ export class RestateSandbox {
   }
 
   /**
-   * Deletes these nodes' data of the built-in metadata store while they run. They continue with the state that they
-   * have in memory.
+   * Deletes these nodes' data of the built-in metadata store while they run. They continue with the state
+   * that they have in memory.
    */
   async deleteMetadata(...nodes: string[]): Promise<void> {
     for (const id of nodes)
@@ -295,7 +303,8 @@ export class RestateSandbox {
 }
 
 /**
- * Guards against a hang and is not an expected duration. A test that times out should report what it was waiting for.
+ * Guards against a hang and is not an expected duration. A test that times out should report what it was
+ * waiting for.
  */
 const PATIENCE_MS = 120_000;
 
@@ -329,8 +338,8 @@ function isRunning(pid: number): boolean {
 }
 
 /**
- * Asserts that `after` contains every segment of `before`. Restate may have appended segments, or replaced a last
- * segment that held no records.
+ * Asserts that `after` contains every segment of `before`. Restate may have appended segments, or replaced a
+ * last segment that held no records.
  */
 export function expectContinued(after: Chains, before: Chains): void {
   for (const [logId, segments] of before.logs) {

@@ -22,7 +22,10 @@ export function emptyHistory(number = 1, at = 0): History {
   return { number, start: { at, reason: 'first', gaps: [] }, logs: [] };
 }
 
-/** Appends sample records to logs 0 and 1, up to the LSN `next`, and declares the history complete until that time. */
+/**
+ * Appends sample records to logs 0 and 1, up to the LSN `next`, and declares the history complete until that
+ * time.
+ */
 export async function appendUpTo(writer: HistoryWriter, next: bigint): Promise<void> {
   const logs = [0, 1].map((logId) => ({ logId, from: 1n, next }));
   const runs = logs.map(({ logId }) =>

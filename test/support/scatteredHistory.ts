@@ -44,8 +44,8 @@ export function liveAndSeal(given: {
   };
   const tailOf = (id: ServerId) =>
     [...(held.get(id) ?? [])].reduce((most, one) => (one >= most ? one + 1n : most), 1n);
-  // Write the acknowledged records, and tell some nodes that they are committed. Then write one record that reaches
-  // only some nodes.
+  // Write the acknowledged records, and tell some nodes that they are committed. Then write one record that
+  // reaches only some nodes.
   const acknowledged = BigInt(roll(5));
   for (let position = 1n; position <= acknowledged; position += 1n) {
     put(quorums[roll(quorums.length)] ?? [], position);
@@ -61,8 +61,8 @@ export function liveAndSeal(given: {
   // Nodes that were not sealed may still store records that can never be acknowledged.
   for (const id of system.members)
     if (!sealed.includes(id) && roll(2) === 0) put([id], tail + BigInt(roll(2)));
-  // A concurrent second seal sees records that the first one missed. It completes them, tells no node, and loses the
-  // race.
+  // A concurrent second seal sees records that the first one missed. It completes them, tells no node, and
+  // loses the race.
   const losers = sealers[roll(sealers.length)] ?? [];
   const lostTail = losers.map(tailOf).reduce((most, one) => (one > most ? one : most), 1n);
   const completedBeyond = roll(3) === 0 && lostTail > tail;

@@ -136,8 +136,8 @@ export class ScriptedHands {
   }
 
   /**
-   * Returns the same kind of plan for every command, because the playbook engine only checks whether a plan may be
-   * applied.
+   * Returns the same kind of plan for every command, because the playbook engine only checks whether a plan
+   * may be applied.
    */
   #plan(command: readonly string[]): Planned {
     const planId = `plan ${this.planned.length + 1}`;

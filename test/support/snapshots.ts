@@ -1,6 +1,9 @@
 import { CLUSTER } from './chains.ts';
 
-/** The dependencies of `Snapshots` other than its repository: a frozen clock, and ids that come from a counter. */
+/**
+ * The dependencies of `Snapshots` other than its repository: a frozen clock, and ids that come from a
+ * counter.
+ */
 let drawn = 0;
 export const fixedParts = {
   clusterId: CLUSTER,

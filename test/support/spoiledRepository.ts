@@ -36,7 +36,9 @@ export class Spoiler {
     return keys.filter((key) => pattern.test(key) && !key.endsWith('.hidden')).sort();
   }
 
-  /** Chooses the kind of object first, so that the many small objects do not crowd out the few important ones. */
+  /**
+   * Chooses the kind of object first, so that the many small objects do not crowd out the few important ones.
+   */
   async strike(kinds: readonly RegExp[]): Promise<string[]> {
     const done: string[] = [];
     for (let left = 1 + this.#random.below(3); left > 0; left -= 1) {
@@ -98,9 +100,9 @@ export async function awaitRepair(
 }
 
 /**
- * Spoils objects under a running follower. After one check, either the follower has raised an alarm, or `mustRestore`
- * passes. After an alarm it must pass once the alarm has cleared, because the cluster can still supply everything.
- * Returns whether there was an alarm.
+ * Spoils objects under a running follower. After one check, either the follower has raised an alarm, or
+ * `mustRestore` passes. After an alarm it must pass once the alarm has cleared, because the cluster can still
+ * supply everything. Returns whether there was an alarm.
  */
 export async function playRound(
   follower: DataFollowerProcess,

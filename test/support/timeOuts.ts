@@ -4,8 +4,8 @@ import { onTestFinished, vi } from 'vitest';
 export const LONG_MS = 3_600_000;
 
 /**
- * Lets a test decide when the timeouts of `LONG_MS` expire. All other timers stay real, because undici has one timer
- * for the whole process, and faking it would stop it for later test files.
+ * Lets a test decide when the timeouts of `LONG_MS` expire. All other timers stay real, because undici has
+ * one timer for the whole process, and faking it would stop it for later test files.
  */
 export function holdTimeOuts() {
   const [set, clear] = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(globalThis, 'clearTimeout')];

@@ -36,8 +36,8 @@ export class TmuxTerminal {
   }
 
   /**
-   * Like `shows`, but also searches the scrollback. Use it for text that may scroll off the screen before it is
-   * checked.
+   * Like `shows`, but also searches the scrollback. Use it for text that may scroll off the screen before it
+   * is checked.
    */
   showed(expected: RegExp): Promise<string> {
     return this.#until(expected, () => this.text());
@@ -64,7 +64,9 @@ export class TmuxTerminal {
     while ((await this.screen()) === read) await run('sleep', ['0.1']);
   }
 
-  /** Presses keys by their tmux names, such as `Enter`, `Down` or `C-c`. Any other string is typed as text. */
+  /**
+   * Presses keys by their tmux names, such as `Enter`, `Down` or `C-c`. Any other string is typed as text.
+   */
   async press(...keys: readonly string[]): Promise<void> {
     for (const key of keys) await this.#tmux('send-keys', key);
   }

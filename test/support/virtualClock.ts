@@ -6,8 +6,8 @@ interface Sleeper {
 }
 
 /**
- * A clock with virtual time. When all code in this process is blocked, time jumps forward to wake the next sleeper.
- * Code that uses this clock must not wait for real I/O.
+ * A clock with virtual time. When all code in this process is blocked, time jumps forward to wake the next
+ * sleeper. Code that uses this clock must not wait for real I/O.
  */
 export class VirtualClock implements Clock {
   #now = 1_700_000_000_000;

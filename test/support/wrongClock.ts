@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
 
 /**
- * Returns environment variables that make `faketime` shift the clock of every process by `offset`, for example `+2h`.
+ * Returns environment variables that make `faketime` shift the clock of every process by `offset`, for
+ * example `+2h`.
  */
 export function wrongClock(offset: string): Readonly<Record<string, string>> {
   const library = execFileSync('faketime', ['1 hour ago', 'printenv', 'LD_PRELOAD'], {

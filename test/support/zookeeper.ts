@@ -71,7 +71,9 @@ export class ZooKeeper {
     return session;
   }
 
-  /** Starts the members with these indexes, and waits until they serve. A majority must be running afterwards. */
+  /**
+   * Starts the members with these indexes, and waits until they serve. A majority must be running afterwards.
+   */
   async begin(...indexes: number[]): Promise<void> {
     await Promise.all(indexes.map((index) => this.#begin(index)));
   }

@@ -15,8 +15,8 @@ import { pasteable } from '../typed.ts';
 import { fitted, paint, type Terminal } from './terminal.ts';
 
 /**
- * Formats an error for the operator: what happened, the state of the data, and what to do next. Verbose output adds the
- * causes.
+ * Formats an error for the operator: what happened, the state of the data, and what to do next. Verbose
+ * output adds the causes.
  */
 export function failureText(
   error: DrError,
@@ -75,8 +75,8 @@ export function withHelpHint(command: string, error: DrError): DrError {
 }
 
 /**
- * Cluster ids are part of stored keys and digests, so their case cannot be normalized. An operator who compares two ids
- * by eye would miss that difference.
+ * Cluster ids are part of stored keys and digests, so their case cannot be normalized. An operator who
+ * compares two ids by eye would miss that difference.
  */
 export function withCaseHint(error: DrError): DrError {
   if (error.code !== 'E_WRONG_CLUSTER') return error;
@@ -112,8 +112,8 @@ function codeOf(error: PortError): ErrorCode {
     case 'outcomeUnknown':
       return 'E_OUTCOME_UNKNOWN';
     case 'notFound':
-      // For a repository, this means that the bucket does not exist. A missing object is a normal result and is not
-      // thrown.
+      // For a repository, this means that the bucket does not exist. A missing object is a normal result and
+      // is not thrown.
       return originOf(error) === 'repository' ? 'E_REPOSITORY_UNAVAILABLE' : 'E_UNEXPECTED';
     case 'conflict':
       return 'E_UNEXPECTED';

@@ -11,9 +11,9 @@ const KEYS: Readonly<Record<string, Navigation>> = { '?': 'explain', left: 'back
 type Navigation = 'explain' | 'back' | 'stop';
 
 /**
- * Prompts with inquirer on stderr, so that stdout contains only results. In a list, the arrow keys select, `?` explains
- * and the left arrow goes back. The same actions appear as choices at the end of the list, for users who do not know
- * the keys.
+ * Prompts with inquirer on stderr, so that stdout contains only results. In a list, the arrow keys select,
+ * `?` explains and the left arrow goes back. The same actions appear as choices at the end of the list, for
+ * users who do not know the keys.
  */
 export async function inquirerAsker(io: {
   readonly input: Readable;
@@ -104,7 +104,9 @@ export async function inquirerAsker(io: {
   };
 }
 
-/** A prefix for answers, so that a value from the cluster is never mistaken for a `Navigation` such as `back`. */
+/**
+ * A prefix for answers, so that a value from the cluster is never mistaken for a `Navigation` such as `back`.
+ */
 const VALUE = '=';
 
 function formatChoice({ value, title, consequence }: Choice, terminal: Terminal) {

@@ -18,16 +18,16 @@ function writeDocument(stdout: NodeJS.WritableStream, value: object): void {
 }
 
 /**
- * Overwrites the screen from the top left, erasing the rest of each line and everything below. Clearing the screen
- * first would flicker.
+ * Overwrites the screen from the top left, erasing the rest of each line and everything below. Clearing the
+ * screen first would flicker.
  */
 function redrawn(screen: string): string {
   return `\u001b[H${screen.replaceAll('\n', '\u001b[K\n')}\u001b[K\n\u001b[J`;
 }
 
 /**
- * Truncates a screen to the terminal's size, because a wrapped line or an extra row would scroll it. The last lines say
- * what to do next, so they are kept intact and can be pasted.
+ * Truncates a screen to the terminal's size, because a wrapped line or an extra row would scroll it. The last
+ * lines say what to do next, so they are kept intact and can be pasted.
  */
 function cutTo(
   { rows, columns }: { readonly rows: number; readonly columns: number },

@@ -13,8 +13,8 @@ export interface Asker {
 }
 
 /**
- * In non-interactive mode, every question throws an error that names the flag that would answer it. No default is ever
- * used, because a closed stdin must not look like an answer.
+ * In non-interactive mode, every question throws an error that names the flag that would answer it. No
+ * default is ever used, because a closed stdin must not look like an answer.
  */
 export function createPrompter(options: {
   readonly interactive: boolean;
@@ -53,7 +53,10 @@ export const unattendedPrompter: Prompter = createPrompter({
   asker: () => Promise.reject(new Error('cannot prompt in unattended mode')),
 });
 
-/** Prints choices as numbered lines, for terminals that cannot redraw, such as `TERM=dumb` or a serial console. */
+/**
+ * Prints choices as numbered lines, for terminals that cannot redraw, such as `TERM=dumb` or a serial
+ * console.
+ */
 export function plainAsker({ input, terminal }: { input: Readable; terminal: Terminal }): Asker {
   const read = (message: string): Promise<string> => {
     terminal.write(`${message} `);
@@ -86,7 +89,8 @@ export function plainAsker({ input, terminal }: { input: Readable; terminal: Ter
 
 function listText({ choices = [], initial }: GuidedQuestion): string {
   const line = ({ value, title, consequence }: Choice, index: number) =>
-    `  ${index + 1}. ${title}${value === initial ? ' [Enter]' : ''}${consequence === undefined ? '' : `\n     ${consequence}`}\n`;
+    `  ${index + 1}. ${title}${value === initial ? ' [Enter]' : ''}` +
+    `${consequence === undefined ? '' : `\n     ${consequence}`}\n`;
   return choices.map(line).join('');
 }
 

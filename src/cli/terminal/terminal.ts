@@ -4,7 +4,10 @@ import Table from 'cli-table3';
 import { wrapped } from '../../core/text.ts';
 import type { Environment } from '../configFile.ts';
 
-/** The capabilities of a terminal or other output stream. They are determined once, from the arguments of `main`. */
+/**
+ * The capabilities of a terminal or other output stream. They are determined once, from the arguments of
+ * `main`.
+ */
 export interface Terminal {
   readonly isTerminal: boolean;
   readonly hasColour: boolean;
@@ -84,8 +87,9 @@ export function marked(terminal: Pick<Terminal, 'hasColour'>, text: string): str
 }
 
 /**
- * Wraps lines between words to fit the terminal, and aligns continuation lines with the first word. Output that does
- * not go to a terminal is not wrapped. Commands are never wrapped, because the operator may copy them.
+ * Wraps lines between words to fit the terminal, and aligns continuation lines with the first word. Output
+ * that does not go to a terminal is not wrapped. Commands are never wrapped, because the operator may copy
+ * them.
  */
 export function fitted(
   text: string,
@@ -116,8 +120,8 @@ const RULES = ['left', 'mid', 'right'].flatMap((rule) => [rule, `${rule}-mid`]);
 const NO_LINES = { ...Object.fromEntries([...EDGES, ...RULES].map((name) => [name, ''])), middle: '  ' };
 
 /**
- * Formats a table without borders, so that it can be copied into a ticket. On a terminal, the widest column is wrapped
- * so that all columns fit.
+ * Formats a table without borders, so that it can be copied into a ticket. On a terminal, the widest column
+ * is wrapped so that all columns fit.
  */
 export function textTable(
   terminal: Pick<Terminal, 'hasColour' | 'isTerminal' | 'columns'>,
@@ -168,7 +172,10 @@ export function openTerminal(
   };
 }
 
-/** The process environment of a command. It is injected, so that a test can run `main` without starting a process. */
+/**
+ * The process environment of a command. It is injected, so that a test can run `main` without starting a
+ * process.
+ */
 export interface ProcessIo {
   readonly stdin: Readable & { readonly isTTY?: boolean };
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly columns?: number };

@@ -30,7 +30,10 @@ export const verifyRecordsCommand: Command<App> = async (app, [directory = '']) 
 
 const COLUMNS = ['scenario', 'when', 'outcome', 'verdict', 'RTO', 'lost', 'seed', 'version'];
 
-/** `drill trend DIR` exits with 3 if a drill failed or a record was changed. Changed records are left out of the figures. */
+/**
+ * `drill trend DIR` exits with 3 if a drill failed or a record was changed. Changed records are left out of
+ * the figures.
+ */
 export const trendCommand: Command<App, 'drill trend'> = async (app, [directory = ''], options) => {
   app.reporter.warn('`drill trend` is deprecated: the figures are in the result.json of each record.');
   const records = await readRecords(app, directory);

@@ -11,8 +11,9 @@ import { createNewFile, errorCode, orDiskError } from '../../system/files.ts';
 import { renderPage } from '../html.ts';
 
 /**
- * The records that `drill run --report` writes, one directory for each run. The manifest is written last. It holds the
- * digests of the record's files and of the previous manifest, so a changed or removed record can be detected.
+ * The records that `drill run --report` writes, one directory for each run. The manifest is written last. It
+ * holds the digests of the record's files and of the previous manifest, so a changed or removed record can be
+ * detected.
  */
 
 const MANIFEST = 'manifest.json';

@@ -14,8 +14,9 @@ type Sealing = 'seal' | 'reconfigure';
 const REPLACEMENT = '`vlog-dr rebuild-metastore --without-silent`';
 
 /**
- * `--lost` and `--accept-loss` of `seal` and `reconfigure` on Restate. If the log cannot be sealed without giving up nodes,
- * the command becomes the rebuild that gives them up for all logs. That plan asks for the same consents.
+ * `--lost` and `--accept-loss` of `seal` and `reconfigure` on Restate. If the log cannot be sealed without
+ * giving up nodes, the command becomes the rebuild that gives them up for all logs. That plan asks for the
+ * same consents.
  */
 export const withLostNodes: Wrapper<Sealing> = (current) => async (app, args, options) => {
   const [log = ''] = args;
@@ -26,7 +27,8 @@ export const withLostNodes: Wrapper<Sealing> = (current) => async (app, args, op
     return await current(app, args, options);
   const shared = { ...app, connectAny: async () => connection };
   const state = await observeEnd(restateDeps(connection), Number(log));
-  // As before, these commands refuse to run while the metadata store is down. They must not rebuild it unasked.
+  // As before, these commands refuse to run while the metadata store is down. They must not rebuild it
+  // unasked.
   if (state.end.majority !== 'no' || state.store.state !== 'serves') {
     const why = `no node is given up here; ${REPLACEMENT} does that`;
     const rest = ignoreFlags(app, avoidLostNodes(options, state), ['lost', 'acceptLoss'], why);

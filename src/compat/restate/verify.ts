@@ -13,8 +13,8 @@ import { capture, type Wrapper } from '../wrapper.ts';
 const LOGS_AT_A_TIME = 16;
 
 /**
- * Adds `nodes`, `logs` and `partitions`, which `verify --json` had for Restate in dda11f9d. The records are not checked a
- * second time: missing and thin ranges come from the problems that the current command found.
+ * Adds `nodes`, `logs` and `partitions`, which `verify --json` had for Restate in dda11f9d. The records are
+ * not checked a second time: missing and thin ranges come from the problems that the current command found.
  */
 export const withVerifyFields: Wrapper<'verify'> = (current) => async (app, args, options) => {
   const config = await app.anyConfig().catch(() => undefined);

@@ -3,7 +3,8 @@ import type { Frozen } from '../../core/codec/common.ts';
 import { findZooKeeperUrlProblem } from '../../log/zookeeper/address.ts';
 import { LOCAL_RUN_DIR, name, path, url } from './values.ts';
 
-// These are functions because the JSON Schema would refer to a shared value instead of describing it in place.
+// These are functions because the JSON Schema would refer to a shared value instead of describing it in
+// place.
 const tlsFiles = () => ({
   caFile: path.exactOptional().describe('The CA certificates with which to verify the members.'),
   certFile: path.exactOptional().describe('The client certificate.'),
@@ -56,7 +57,8 @@ export const etcdMetaStoreSchema = z.strictObject({
           })
           .exactOptional()
           .describe(
-            'The TLS files of a member with https addresses. If a CA is given, the member requires client certificates.',
+            'The TLS files of a member with https addresses. ' +
+              'If a CA is given, the member requires client certificates.',
           ),
       }),
     )
@@ -75,7 +77,8 @@ export const zooKeeperMetaStoreSchema = z.strictObject({
     .max(4_096)
     .refine((text) => findZooKeeperUrlProblem(text) === undefined, 'zk://host:port,host:port/path')
     .describe(
-      'All members of the ensemble, as `zk://host:port,host:port/path`, or `zks://…` for TLS. Default path: `/vlog-dr/<cluster id>`.',
+      'All members of the ensemble, as `zk://host:port,host:port/path`, or `zks://…` for TLS. ' +
+        'Default path: `/vlog-dr/<cluster id>`.',
     ),
   ...tlsFiles(),
   username: z
@@ -116,7 +119,8 @@ export const ensembleSchema = z.strictObject({
   url: z
     .string()
     .describe(
-      'Every member, and optionally a znode: `zk://host:2181,host:2181/path`, or `zks://…` for TLS. Default path: `/vlog-dr/<cluster id>`.',
+      'Every member, and optionally a znode: `zk://host:2181,host:2181/path`, or `zks://…` for TLS. ' +
+        'Default path: `/vlog-dr/<cluster id>`.',
     ),
   ...tlsFiles(),
   username: z.string().min(1).exactOptional().describe('The user for digest authentication.'),

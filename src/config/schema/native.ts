@@ -53,7 +53,8 @@ export const clusterConfigSchema = z.strictObject({
     .string()
     .exactOptional()
     .describe(
-      'The copies that an entry needs before it is acknowledged: `all`, `majority`, `count:K`, `spread:zone=Z,copies=K`, `any-of:a+b,a+c`, `{zone: Z, node: K}`. Default: `all`.',
+      'The copies that an entry needs before it is acknowledged: `all`, `majority`, `count:K`, ' +
+        '`spread:zone=Z,copies=K`, `any-of:a+b,a+c`, `{zone: Z, node: K}`. Default: `all`.',
     ),
   nodesetSize: count
     .exactOptional()
@@ -61,7 +62,8 @@ export const clusterConfigSchema = z.strictObject({
   minNodesetSize: count
     .exactOptional()
     .describe(
-      'The smallest number of servers that a new loglet may have. A higher value lets a recovery prove more. Default: a majority of all servers, at most `nodesetSize`.',
+      'The smallest number of servers that a new loglet may have. A higher value lets a recovery ' +
+        'prove more. Default: a majority of all servers, at most `nodesetSize`.',
     ),
   minZones: z
     .number()
@@ -78,14 +80,16 @@ export const clusterConfigSchema = z.strictObject({
     })
     .exactOptional()
     .describe(
-      'The numbers of simultaneous losses that must not cost an acknowledged entry. Weaker policies are refused.',
+      'The numbers of simultaneous losses that must not cost an acknowledged entry. ' +
+        'Weaker policies are refused.',
     ),
   timeouts: timeoutsSchema.exactOptional().describe('Timeouts in milliseconds.'),
   stateDir: path.exactOptional().describe(STATE_DIR),
   chainCacheDir: path
     .exactOptional()
     .describe(
-      'The directory for cached chains, which allow appends while the MetaStore is down. Default: inside `stateDir`.',
+      'The directory for cached chains, which allow appends while the MetaStore is down. ' +
+        'Default: inside `stateDir`.',
     ),
   tokenFile: path.exactOptional().describe('The file with the bearer token for the servers.'),
   caFile: path.exactOptional().describe('The CA certificates with which to verify the servers.'),

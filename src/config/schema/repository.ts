@@ -11,7 +11,8 @@ const publicKey = z.string().regex(/^ed25519:[A-Za-z0-9_-]{43}$/, 'ed25519: and 
 
 export const repositorySchema = z.strictObject({
   url: url.describe(
-    '`s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///directory`. It must not contain credentials; see `docs/operations/object-stores.md`.',
+    '`s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///directory`. ' +
+      'It must not contain credentials; see `docs/operations/object-stores.md`.',
   ),
   mode: z
     .enum(['required', 'best-effort', 'off'])
@@ -36,7 +37,8 @@ export const repositorySchema = z.strictObject({
         .regex(/^[A-Za-z][A-Za-z0-9_]{0,62}_$/, 'the beginning of a variable name, such as SNAPSHOTS_')
         .exactOptional()
         .describe(
-          'Read the credentials from the usual environment variables with this prefix, such as `SNAPSHOTS_AWS_ACCESS_KEY_ID`.',
+          'Read the credentials from the usual environment variables with this prefix, ' +
+            'such as `SNAPSHOTS_AWS_ACCESS_KEY_ID`.',
         ),
       profile: z
         .string()
@@ -86,7 +88,8 @@ export const repositorySchema = z.strictObject({
     })
     .exactOptional()
     .describe(
-      'The signing and encryption keys, from `vlog-dr keys create`. Without them, the repository is unsigned.',
+      'The signing and encryption keys, from `vlog-dr keys create`. ' +
+        'Without them, the repository is unsigned.',
     ),
 });
 

@@ -74,7 +74,9 @@ const processControlSchema = z.discriminatedUnion(
   'systemd, docker, kubernetes or hooks',
 );
 
-/** A Restate cluster. Its logs are not configured here, because vlog-dr reads their settings from the nodes. */
+/**
+ * A Restate cluster. Its logs are not configured here, because vlog-dr reads their settings from the nodes.
+ */
 export const restateConfigSchema = z.strictObject({
   driver: z.literal('restate'),
   cluster: z.strictObject({
@@ -98,7 +100,8 @@ export const restateConfigSchema = z.strictObject({
     .record(z.string(), z.string())
     .exactOptional()
     .describe(
-      'Maps an advertised fabric, admin or ingress address to the address that this machine dials instead, such as a port-forward.',
+      'Maps an advertised fabric, ' +
+        'admin or ingress address to the address that this machine dials instead, such as a port-forward.',
     ),
   metaStore: z
     .discriminatedUnion(

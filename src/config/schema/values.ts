@@ -23,7 +23,8 @@ export const STATE_DIR =
 export const PLAYBOOKS = 'A directory with your own playbooks.';
 
 export const LOCAL_RUN_DIR =
-  'A directory of `<name>.json` files. Set it if all the processes run on this machine and vlog-dr may start and stop them.';
+  'A directory of `<name>.json` files. ' +
+  'Set it if all the processes run on this machine and vlog-dr may start and stop them.';
 
 export const timeoutsSchema = z.strictObject({
   requestMs: duration.exactOptional().describe('The timeout for one request to a server. Default: 5000.'),

@@ -26,8 +26,8 @@ export const SHARED_PLACEMENT = { nodeset: shared(nodesetSchema), durability: sh
 const SEGMENTS_REMEMBERED = 4_096;
 
 /**
- * Successive versions of a chain share nearly all segments. This schema validates, stores and digests each segment only
- * once.
+ * Successive versions of a chain share nearly all segments. This schema validates, stores and digests each
+ * segment only once.
  */
 export const leanChainSchema = chainSchema.extend({
   segments: z
@@ -37,8 +37,8 @@ export const leanChainSchema = chainSchema.extend({
 });
 
 /**
- * The stored form of a register value. It includes its own digest, so that a damaged value is detected and never
- * served.
+ * The stored form of a register value. It includes its own digest, so that a damaged value is detected and
+ * never served.
  */
 const registerSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -58,8 +58,8 @@ const compactRegisterSchema = z.strictObject({
 });
 
 /**
- * A chain is stored as plain JSON up to this size, because earlier releases read only that form. It is half of etcd's
- * default limit.
+ * A chain is stored as plain JSON up to this size, because earlier releases read only that form. It is half
+ * of etcd's default limit.
  */
 const PLAIN_BYTES = 768 * 1024;
 
@@ -69,7 +69,8 @@ export type Decoded<T> =
   | { readonly ok: false; readonly problem: string; readonly isUnknownVersion?: true };
 
 /**
- * Throws if the chain could not be decoded again. That indicates a bug, and an unreadable value must never be stored.
+ * Throws if the chain could not be decoded again. That indicates a bug, and an unreadable value must never be
+ * stored.
  */
 export function encodeRegister(logId: LogId, chain: Chain, plainBytes = PLAIN_BYTES): string {
   const text = isPlainWithin(chain, plainBytes)
@@ -152,7 +153,9 @@ function checkChain(chain: Chain, digest: string): Decoded<Chain> {
   return problems.length > 0 ? { ok: false, problem: problems.join(' ') } : { ok: true, value: chain };
 }
 
-/** A register that fails its schema but matches its digest is not damaged: it has fields from a newer version. */
+/**
+ * A register that fails its schema but matches its digest is not damaged: it has fields from a newer version.
+ */
 function matchesOwnDigest(text: string): boolean {
   try {
     const { digest, chain } = JSON.parse(text);
@@ -226,18 +229,23 @@ export const metaStoreHealthSchema = z.strictObject({
       state: z.enum(['ok', 'unreachable']),
       detail: z.string().exactOptional(),
       /**
-       * The space that the member has left for registers. Absent if there is enough, or if the member does not report
-       * it.
+       * The space that the member has left for registers. Absent if there is enough, or if the member does
+       * not report it.
        */
       room: roomSchema.exactOptional(),
-      /** etcd and ZooKeeper only: the id of the cluster that this member belongs to, and its current revision. */
+      /**
+       * etcd and ZooKeeper only: the id of the cluster that this member belongs to, and its current revision.
+       */
       clusterId: z.string().exactOptional(),
       revision: z.string().exactOptional(),
       /** etcd only: `false` if the configuration names this endpoint and etcd's member list does not. */
       isMember: z.literal(false).exactOptional(),
       /** `false` for an etcd learner or a ZooKeeper observer, neither of which counts towards a majority. */
       isVoter: z.literal(false).exactOptional(),
-      /** Restate's built-in store only: `false` if the node answers but is not a working member, as while it starts. */
+      /**
+       * Restate's built-in store only: `false` if the node answers but is not a working member, as while it
+       * starts.
+       */
       isServing: z.literal(false).exactOptional(),
       /** etcd learners only: the id that `etcdctl member promote` takes. */
       learnerId: z.string().exactOptional(),
@@ -246,8 +254,8 @@ export const metaStoreHealthSchema = z.strictObject({
 });
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
 /**
- * One line of a history stream: a chain, a keep-alive, the end marker, or the failure that interrupted the stream.
- * Servers built from commit dda11f9d send keep-alives.
+ * One line of a history stream: a chain, a keep-alive, the end marker, or the failure that interrupted the
+ * stream. Servers built from commit dda11f9d send keep-alives.
  */
 export const chainLineSchema = z.union([
   z.strictObject({ chain: leanChainSchema }),

@@ -5,8 +5,8 @@ import { jsonPieces } from '../jsonPieces.ts';
 import { LIMITS } from '../limits.ts';
 
 /**
- * Schemas for data that is stored or transmitted. The wire format differs from the core types in one way only: a
- * position is a decimal string. Decoding produces core values, and `toJson` encodes any core value.
+ * Schemas for data that is stored or transmitted. The wire format differs from the core types in one way
+ * only: a position is a decimal string. Decoding produces core values, and `toJson` encodes any core value.
  */
 const name = z
   .string()
@@ -28,7 +28,8 @@ export const pointIdSchema = ulidText;
 /** Below 2^63, so that every engine can hold it. */
 export const positionSchema = z
   .string()
-  // Abort here, so that `BigInt` never sees non-numeric text. A decoder must report a problem rather than throw.
+  // Abort here, so that `BigInt` never sees non-numeric text. A decoder must report a problem rather than
+  // throw.
   .regex(/^(0|[1-9][0-9]{0,18})$/, { error: 'a position: a decimal string', abort: true })
   .refine((text) => text.length < 19 || BigInt(text) < 1n << 63n, 'below 2^63')
   .transform((text) => BigInt(text));
@@ -42,9 +43,9 @@ export const locationSchema = z
   .regex(/^[^/\s]+(\/[^/\s]+){0,2}$/, 'region/zone/rack');
 
 /**
- * Identifies the recovery under which a cluster runs. Two recoveries that cannot reach each other's servers may choose
- * the same number. Generations are therefore ordered by both fields, so that one recovery's fence still stops the
- * other.
+ * Identifies the recovery under which a cluster runs. Two recoveries that cannot reach each other's servers
+ * may choose the same number. Generations are therefore ordered by both fields, so that one recovery's fence
+ * still stops the other.
  */
 export const generationSchema = z.strictObject({
   number: z.number().int().min(1).max(Number.MAX_SAFE_INTEGER),
@@ -60,12 +61,17 @@ export const stripeSchema = z
 /** The kinds of loglet that can accept appends. */
 export const logletKindSchema = z.enum(['native', 'striped', 'zookeeper']);
 
-/** One store of a loglet. Membership belongs to the store, not the server, so a replaced disk is not a member. */
+/**
+ * One store of a loglet. Membership belongs to the store, not the server, so a replaced disk is not a member.
+ */
 export const nodesetMemberSchema = z.strictObject({
   serverId: serverIdSchema,
   storeId: storeIdSchema,
   location: locationSchema,
-  /** Set if the loglet is striped over separate nodesets. The store then holds only the positions of this stripe. */
+  /**
+   * Set if the loglet is striped over separate nodesets. The store then holds only the positions of this
+   * stripe.
+   */
   stripe: stripeSchema.exactOptional(),
 });
 export const nodesetSchema = z.array(nodesetMemberSchema).min(1).max(LIMITS.nodesetSize);
@@ -73,8 +79,8 @@ export const nodesetSchema = z.array(nodesetMemberSchema).min(1).max(LIMITS.node
 const copies = z.number().int().min(1).max(LIMITS.nodesetSize);
 
 /**
- * Defines which sets of stores make an entry durable: an upward-closed family of commit quorums over a nodeset.
- * `quorum.ts` computes the family, and seal quorums, margins and tails all derive from it.
+ * Defines which sets of stores make an entry durable: an upward-closed family of commit quorums over a
+ * nodeset. `quorum.ts` computes the family, and seal quorums, margins and tails all derive from it.
  */
 export const durabilitySchema = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('all') }),
@@ -100,7 +106,9 @@ export const durabilitySchema = z.discriminatedUnion('kind', [
   }),
 ]);
 
-/** The rules that a loglet imposes on its successor. No reconfigurer provisions a loglet that violates them. */
+/**
+ * The rules that a loglet imposes on its successor. No reconfigurer provisions a loglet that violates them.
+ */
 export const successorRulesSchema = z
   .array(
     z.strictObject({
@@ -121,10 +129,13 @@ export const snapshotPolicySchema = z.strictObject({
 const processSchema = z.strictObject({ serverId: serverIdSchema, incarnation: incarnationSchema });
 
 /**
- * Identifies the process that assigns positions in a loglet. It is one incarnation of a server, not the server itself.
+ * Identifies the process that assigns positions in a loglet. It is one incarnation of a server, not the
+ * server itself.
  */
 export const sequencerSchema = processSchema.extend({
-  /** The sequencer of each stripe of a striped loglet. The first one is the process that assigns positions. */
+  /**
+   * The sequencer of each stripe of a striped loglet. The first one is the process that assigns positions.
+   */
   stripes: z.array(processSchema).min(1).max(LIMITS.stripes).exactOptional(),
 });
 
@@ -137,7 +148,10 @@ export function toJson(value: unknown, indent?: number): string {
   );
 }
 
-/** Yields the text of `toJson(value, 2)` in pieces. The plan of a large cluster exceeds the maximum length of a string. */
+/**
+ * Yields the text of `toJson(value, 2)` in pieces. The plan of a large cluster exceeds the maximum length of
+ * a string.
+ */
 export function toJsonPieces(value: object): Iterable<string> {
   return jsonPieces(value, { isSorted: false, indent: '  ', other: (member) => toJson(member, 2) });
 }
@@ -150,8 +164,9 @@ export type Frozen<T> = T extends string | number | bigint | boolean | null | un
     : { readonly [Key in keyof T]: Frozen<T[Key]> };
 
 /**
- * Makes `safeParse` stop at the first problem, which is the only one that we report. Use it for external input: ten
- * megabytes of tiny invalid elements contain millions of problems, and collecting them takes minutes.
+ * Makes `safeParse` stop at the first problem, which is the only one that we report. Use it for external
+ * input: ten megabytes of tiny invalid elements contain millions of problems, and collecting them takes
+ * minutes.
  */
 export const UNTIL_FIRST_PROBLEM: z.core.ParseContextInternal<z.core.$ZodIssue> = { abortEarly: true };
 
@@ -159,7 +174,8 @@ export const UNTIL_FIRST_PROBLEM: z.core.ParseContextInternal<z.core.$ZodIssue> 
 export const roomSchema = z.enum(['little', 'none']);
 
 /**
- * Describes the first problem as one line that ends in a full stop, such as `segments.3.start: a whole number, please.`
+ * Describes the first problem as one line that ends in a full stop, such as
+ * `segments.3.start: a whole number, please.`
  */
 export function firstProblem({ issues: [issue] }: z.ZodError, whole = 'It'): string {
   const where = issue?.path.join('.') || whole;

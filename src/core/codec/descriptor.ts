@@ -24,8 +24,8 @@ import {
 } from './shapes.ts';
 
 /**
- * The cache size in loglets. Servers that report the same loglets are read concurrently, and some run far ahead of
- * others.
+ * The cache size in loglets. Servers that report the same loglets are read concurrently, and some run far
+ * ahead of others.
  */
 const NEIGHBOURS = 32_768;
 
@@ -54,14 +54,14 @@ const leanStateSchema = z.strictObject({
 type LeanState = z.infer<typeof leanStateSchema>;
 
 /**
- * Decodes the loglets that servers send, and shares equal values. Every store of a nodeset sends the same descriptor
- * and usually the same state. Decoding each copy separately would make a cluster's inventories use twenty times the
- * memory.
+ * Decodes the loglets that servers send, and shares equal values. Every store of a nodeset sends the same
+ * descriptor and usually the same state. Decoding each copy separately would make a cluster's inventories use
+ * twenty times the memory.
  */
 export class Descriptors {
   /**
-   * Maps a descriptor's digest to the latest decoded copy of that loglet. An entry lasts while the copy is referenced
-   * elsewhere.
+   * Maps a descriptor's digest to the latest decoded copy of that loglet. An entry lasts while the copy is
+   * referenced elsewhere.
    */
   readonly #copies = new WeakCache<LogletState>();
 
@@ -70,7 +70,10 @@ export class Descriptors {
     return this.#copies.get(digest);
   }
 
-  /** Returns an equal copy that was decoded earlier, or else this one. The copy's digest must have been verified. */
+  /**
+   * Returns an equal copy that was decoded earlier, or else this one. The copy's digest must have been
+   * verified.
+   */
   share(state: LogletState): LogletState {
     const before = this.#copies.get(state.descriptorDigest);
     if (before !== undefined && isSameCopy(before, state)) return before;
@@ -79,8 +82,8 @@ export class Descriptors {
   }
 
   /**
-   * Decodes a copy from its state (`text`) and descriptor (`bytes`). Omits `state` if the descriptor is unreadable.
-   * Throws if `text` is invalid.
+   * Decodes a copy from its state (`text`) and descriptor (`bytes`). Omits `state` if the descriptor is
+   * unreadable. Throws if `text` is invalid.
    */
   copy(
     text: string,
@@ -96,16 +99,17 @@ export class Descriptors {
   }
 
   /**
-   * `digest` is the digest that the sender claims. Bytes that do not match it are decoded without the cache. They were
-   * either written by an older version or damaged, and computing the digest of the value reveals the damage. Returns
-   * `undefined` if the bytes are not a descriptor.
+   * `digest` is the digest that the sender claims. Bytes that do not match it are decoded without the cache.
+   * They were either written by an older version or damaged, and computing the digest of the value reveals
+   * the damage. Returns `undefined` if the bytes are not a descriptor.
    */
   #decode(bytes: Uint8Array, digest: string): Descriptor | undefined {
     if (sha256(bytes) !== digest) return tryDecodeJson(leanDescriptorSchema, utf8.decode(bytes));
     const known = this.#copies.get(digest)?.descriptor;
     if (known !== undefined) return known;
     const descriptor = tryDecodeJson(leanDescriptorSchema, utf8.decode(bytes));
-    // Bytes that match their digest and name a loglet are not damaged. They are a descriptor in a newer format.
+    // Bytes that match their digest and name a loglet are not damaged. They are a descriptor in a newer
+    // format.
     if (descriptor === undefined && decodeJson(anyDescriptorSchema, utf8.decode(bytes)).ok)
       throw new UnknownVersion('the descriptor of a loglet');
     if (descriptor === undefined) return undefined;
@@ -116,15 +120,18 @@ export class Descriptors {
 
 function stateOf({ logletId: _, ...lean }: LeanState, descriptor: Descriptor): LogletState {
   const own = descriptorDigest(descriptor);
-  // Share the digest string if it matches. A wrong digest is kept unchanged, so that a later comparison detects the
-  // mismatch.
+  // Share the digest string if it matches. A wrong digest is kept unchanged, so that a later comparison
+  // detects the mismatch.
   const told = own === lean.descriptorDigest && { descriptorDigest: own };
-  // Do not start with the spread: Node 20 would give each object its own hidden class, which costs 400 bytes for each
-  // loglet.
+  // Do not start with the spread: Node 20 would give each object its own hidden class, which costs 400 bytes
+  // for each loglet.
   return { descriptor, ...lean, ...told };
 }
 
-/** Shared values are compared by identity. Two equal copies may therefore be kept apart, which only costs memory. */
+/**
+ * Shared values are compared by identity. Two equal copies may therefore be kept apart, which only costs
+ * memory.
+ */
 function isSameCopy(a: LogletState, b: LogletState): boolean {
   return (
     a.descriptor === b.descriptor &&

@@ -16,9 +16,9 @@ import { compiled } from './remembered.ts';
 import { segmentSchema } from './shapes.ts';
 
 /**
- * The packed form of consecutive segments (docs/formats.md, "Packed segments"). Values that repeat are stored once in
- * tables, indexes and positions are stored as differences, and the result is compressed. Little remains except the
- * random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as JSON.
+ * The packed form of consecutive segments (docs/formats.md, "Packed segments"). Values that repeat are stored
+ * once in tables, indexes and positions are stored as differences, and the result is compressed. Little
+ * remains except the random part of each id: a segment takes 25 to 60 bytes, instead of about 500 as JSON.
  */
 const column = <T extends z.ZodType>(item: T) => z.array(item).max(LIMITS.segmentsPerChain);
 const reference = z.number().int().min(0);
@@ -75,7 +75,10 @@ class Table<T extends object> {
   };
 }
 
-/** Packs one or more segments. They must have consecutive indexes, and each must start where the previous one ends. */
+/**
+ * Packs one or more segments. They must have consecutive indexes, and each must start where the previous one
+ * ends.
+ */
 export function packSegments(segments: readonly Segment[]): string {
   const members = new Table<NodesetMember>(
     (one) => `${one.serverId} ${one.storeId} ${one.location} ${one.stripe}`,
@@ -109,8 +112,8 @@ function pickDetails(segment: Segment): object {
 }
 
 /**
- * The inverse of `packSegments`. Never throws. Returns `unknown version` if the data passes its checksum but has fields
- * that this version does not know.
+ * The inverse of `packSegments`. Never throws. Returns `unknown version` if the data passes its checksum but
+ * has fields that this version does not know.
  */
 export function unpackSegments(packed: string): Segment[] | 'damaged' | 'unknown version' {
   try {

@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { UNTIL_FIRST_PROBLEM } from './common.ts';
 
 /**
- * Caches the values of recently used keys, up to twice the requested number of keys or of characters in them. The older
- * half is evicted at once, because tracking the single oldest key would cost more than it saves.
+ * Caches the values of recently used keys, up to twice the requested number of keys or of characters in them.
+ * The older half is evicted at once, because tracking the single oldest key would cost more than it saves.
  */
 class Remembered<T extends object> {
   readonly #keys: number;
@@ -38,13 +38,16 @@ class Remembered<T extends object> {
   }
 }
 
-/** Compiling a schema takes as long as this many parses. Waiting for that many uses spares short commands the cost. */
+/**
+ * Compiling a schema takes as long as this many parses. Waiting for that many uses spares short commands the
+ * cost.
+ */
 const USES_BEFORE_COMPILING = 64;
 const inUse = new WeakMap<z.ZodType, { uses: number; schema: z.ZodType }>();
 
 /**
- * Returns the schema to parse with. A frequently used schema is replaced by its compiled form, which is several times
- * as fast. A caller that parses a large value can count it as several `uses`.
+ * Returns the schema to parse with. A frequently used schema is replaced by its compiled form, which is
+ * several times as fast. A caller that parses a large value can count it as several `uses`.
  */
 export function compiled<T>(schema: z.ZodType<T>, uses = 1): z.ZodType<T> {
   const used = inUse.get(schema) ?? { uses: 0, schema };
@@ -57,14 +60,19 @@ export function compiled<T>(schema: z.ZodType<T>, uses = 1): z.ZodType<T> {
 
 /** The cache size. Distinct parts are few: there is one for each placement that was ever used. */
 const PARTS = 1_024;
-/** The number of parts that are compared first. A comparison usually fails early, so it is cheaper than a look-up. */
+/**
+ * The number of parts that are compared first. A comparison usually fails early, so it is cheaper than a
+ * look-up.
+ */
 const RECENT_PARTS = 8;
-/** The length of the longest cached part, in characters. A thousand longer parts would use too much memory. */
+/**
+ * The length of the longest cached part, in characters. A thousand longer parts would use too much memory.
+ */
 const LONGEST_PART = 16 * 1024;
 
 /**
- * Wraps the schema of a value that recurs inside other values. Each distinct value is validated once and then shared,
- * so callers must not modify it.
+ * Wraps the schema of a value that recurs inside other values. Each distinct value is validated once and then
+ * shared, so callers must not modify it.
  */
 export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
   const known = new Remembered<T>(PARTS);
@@ -85,8 +93,8 @@ export function shared<T extends object>(schema: z.ZodType<T>): z.ZodType<T> {
 }
 
 /**
- * The input is not validated yet. A value that is nested too deeply to serialize yields an empty text, and the schema
- * then rejects it.
+ * The input is not validated yet. A value that is nested too deeply to serialize yields an empty text, and
+ * the schema then rejects it.
  */
 function textOf(json: unknown): string {
   try {
@@ -97,7 +105,8 @@ function textOf(json: unknown): string {
 }
 
 /**
- * Like `shared`, but caches the given number of loglets by id. Comparing two values is cheaper than serializing one.
+ * Like `shared`, but caches the given number of loglets by id. Comparing two values is cheaper than
+ * serializing one.
  */
 export function sharedById<T extends object>(schema: z.ZodType<T>, loglets: number): z.ZodType<T> {
   const known = new Remembered<T>(loglets);
@@ -130,7 +139,10 @@ function checked<T>(
   return z.NEVER;
 }
 
-/** Reports whether the JSON would decode to this value. Wire schemas only convert positions from strings to bigints. */
+/**
+ * Reports whether the JSON would decode to this value. Wire schemas only convert positions from strings to
+ * bigints.
+ */
 export function says(json: unknown, value: unknown): boolean {
   if (typeof value === 'bigint') return json === String(value);
   if (value === null || typeof value !== 'object') return json === value;
@@ -154,13 +166,16 @@ type Members = Readonly<Record<string, unknown>>;
 const REMEMBERED = 2_048;
 /** Long texts are limited by their total length instead. */
 const LONGEST_TEXTS_REMEMBERED = 16;
-/** The length of the longest cached text, in characters. For longer texts, the time saved is not worth the memory. */
+/**
+ * The length of the longest cached text, in characters. For longer texts, the time saved is not worth the
+ * memory.
+ */
 const LONGEST = 256 * 1024;
 
 /**
- * Caches the values of recently decoded texts. This is safe because the same text always decodes to the same immutable
- * value. Texts repeat often: a register is read several times between changes, and the stores of a nodeset send the
- * same reply.
+ * Caches the values of recently decoded texts. This is safe because the same text always decodes to the same
+ * immutable value. Texts repeat often: a register is read several times between changes, and the stores of a
+ * nodeset send the same reply.
  */
 export class SameText<T extends object> {
   readonly #values: Remembered<T>;

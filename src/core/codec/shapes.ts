@@ -24,7 +24,10 @@ import {
   versionSchema,
 } from './common.ts';
 
-/** Schemas of the data that MetaStores, stores and backups hold and exchange. The core types are inferred from them. */
+/**
+ * Schemas of the data that MetaStores, stores and backups hold and exchange. The core types are inferred from
+ * them.
+ */
 const indexSchema = z.number().int().min(0).max(LIMITS.segmentsPerChain);
 export const retiredStoresSchema = z.array(storeIdSchema).max(100_000);
 const spansSchema = z.array(spanSchema).max(LIMITS.segmentsPerChain);
@@ -33,8 +36,8 @@ export const segmentSchema = z.strictObject({
   index: indexSchema,
   logletId: logletIdSchema,
   /**
-   * An `archive` segment once had another kind. None of its servers is left, and its entries are read in place from a
-   * repository.
+   * An `archive` segment once had another kind. None of its servers is left, and its entries are read in
+   * place from a repository.
    */
   kind: z.enum([...logletKindSchema.options, 'archive']),
   start: positionSchema,
@@ -43,14 +46,14 @@ export const segmentSchema = z.strictObject({
   nodeset: nodesetSchema,
   durability: durabilitySchema,
   /**
-   * Absent only on a rebuilt segment of which no store survived. If that is the last segment, the log waits for a
-   * successor.
+   * Absent only on a rebuilt segment of which no store survived. If that is the last segment, the log waits
+   * for a successor.
    */
   sequencer: sequencerSchema.exactOptional(),
   /**
-   * True if the predecessor's policy required a snapshot before this loglet's activation. If the last loglet has this
-   * flag and is not active, a client must ensure that the snapshot is written before it extends the chain. This applies
-   * even if the policy has changed since.
+   * True if the predecessor's policy required a snapshot before this loglet's activation. If the last loglet
+   * has this flag and is not active, a client must ensure that the snapshot is written before it extends the
+   * chain. This applies even if the policy has changed since.
    */
   snapshotRequired: z.boolean().exactOptional(),
   /** Loss that an operator accepted: everything at or above `from` may be missing. */
@@ -63,31 +66,31 @@ export const segmentSchema = z.strictObject({
     })
     .exactOptional(),
   /**
-   * Positions that no server can return, and that an operator has given up. Only findings use this; no verdict depends
-   * on it.
+   * Positions that no server can return, and that an operator has given up. Only findings use this; no
+   * verdict depends on it.
    */
   lost: spansSchema.exactOptional(),
   /**
-   * Stores outside the nodeset that hold a complete copy, made after the end became final. They serve reads and count
-   * towards redundancy. They count towards no quorum, because the nodeset stays as it was when the entries were
-   * acknowledged.
+   * Stores outside the nodeset that hold a complete copy, made after the end became final. They serve reads
+   * and count towards redundancy. They count towards no quorum, because the nodeset stays as it was when the
+   * entries were acknowledged.
    */
   copies: nodesetSchema.exactOptional(),
   /**
-   * The location from which the entries of an `archive` segment are read in place. The segment's other fields still
-   * describe the original loglet, so copies that return keep their meaning.
+   * The location from which the entries of an `archive` segment are read in place. The segment's other fields
+   * still describe the original loglet, so copies that return keep their meaning.
    */
   archive: z
     .strictObject({
       repositoryId: z.uuid(),
       /**
-       * The digest of the manifest, which in turn lists the digest of every object. Nothing else in the repository is
-       * trusted.
+       * The digest of the manifest, which in turn lists the digest of every object. Nothing else in the
+       * repository is trusted.
        */
       manifest: digestSchema,
       /**
-       * The archived positions, as ascending spans that do not touch. They cover the whole segment, unless a loss was
-       * accepted.
+       * The archived positions, as ascending spans that do not touch. They cover the whole segment, unless a
+       * loss was accepted.
        */
       spans: spansSchema,
     })
@@ -112,15 +115,17 @@ export const chainSchema = z.strictObject({
   /** The rules for the successor of the last segment. They equal those in the last segment's descriptor. */
   nextRules: successorRulesSchema,
   /**
-   * The snapshot policy for activating the successor of the last segment. It equals the one in the last segment's
-   * descriptor.
+   * The snapshot policy for activating the successor of the last segment. It equals the one in the last
+   * segment's descriptor.
    */
   snapshots: snapshotPolicySchema,
-  /** Set by a recovery until the recovery is verified. While it is set, nothing may be trimmed or collected. */
+  /**
+   * Set by a recovery until the recovery is verified. While it is set, nothing may be trimmed or collected.
+   */
   frozen: z.boolean().exactOptional(),
   /**
-   * Loglets outside the chain whose entries an operator has dealt with. Only findings use this; no verdict depends on
-   * it.
+   * Loglets outside the chain whose entries an operator has dealt with. Only findings use this; no verdict
+   * depends on it.
    */
   dismissed: z.array(logletIdSchema).max(LIMITS.segmentsPerChain).exactOptional(),
 });
@@ -146,8 +151,9 @@ export const storesSchema = z
   .max(10_000);
 
 /**
- * The immutable record of a loglet, stored as identical bytes on each of its stores. It is written before the loglet
- * enters the chain. Each descriptor names the loglets that it extends, so the chain can be rebuilt from descriptors.
+ * The immutable record of a loglet, stored as identical bytes on each of its stores. It is written before the
+ * loglet enters the chain. Each descriptor names the loglets that it extends, so the chain can be rebuilt
+ * from descriptors.
  */
 export const descriptorSchema = z.strictObject({
   clusterId: clusterIdSchema,
@@ -168,21 +174,28 @@ export const descriptorSchema = z.strictObject({
   generation: generationSchema,
   /** The last eight predecessors, nearest first; empty for a log's first loglet. */
   lineage: z.array(lineageEntrySchema).max(LIMITS.lineageLength),
-  /** The SHA-256 of the canonical chain that this loglet extends, or of the empty string for a log's first loglet. */
+  /**
+   * The SHA-256 of the canonical chain that this loglet extends, or of the empty string for a log's first
+   * loglet.
+   */
   chainDigest: digestSchema,
   /** The stores that were permanently out of service when this loglet was provisioned. */
   retired: retiredStoresSchema,
   /**
-   * The stores that were checked when this loglet was provisioned. Each is at least as old as the loglet, and held no
-   * sibling of the loglet or of its ancestors. Releases up to 3c403f12 listed every store that answered.
+   * The stores that were checked when this loglet was provisioned. Each is at least as old as the loglet, and
+   * held no sibling of the loglet or of its ancestors. Releases up to 3c403f12 listed every store that
+   * answered.
    */
   stores: storesSchema,
   /**
-   * Milliseconds since 1970, by the clock of the client that provisioned the loglet. It is informational, and no
-   * decision depends on it.
+   * Milliseconds since 1970, by the clock of the client that provisioned the loglet. It is informational, and
+   * no decision depends on it.
    */
   createdAt: z.number().int().min(0),
-  /** Set if the log is restored from a restore point. The log does not exist until the loglet's copies reach `end`. */
+  /**
+   * Set if the log is restored from a restore point. The log does not exist until the loglet's copies reach
+   * `end`.
+   */
   restored: z.strictObject({ point: pointIdSchema, end: positionSchema }).exactOptional(),
 });
 
@@ -195,15 +208,15 @@ export const closeRecordSchema = z.strictObject({
     chainVersion: versionSchema,
   }),
   /**
-   * True if an operator gave up the positions from `end` on. Without this flag, a store rejects an end that would cut
-   * off entries that it knows were acknowledged.
+   * True if an operator gave up the positions from `end` on. Without this flag, a store rejects an end that
+   * would cut off entries that it knows were acknowledged.
    */
   lossAccepted: z.literal(true).exactOptional(),
 });
 
 /**
- * What one store knows about one loglet. The copy is contiguous: it holds every entry in [firstHeld, localTail).
- * Invariants: start <= firstHeld <= localTail; close implies sealed; knownCommitted never falls.
+ * What one store knows about one loglet. The copy is contiguous: it holds every entry in [firstHeld,
+ * localTail). Invariants: start <= firstHeld <= localTail; close implies sealed; knownCommitted never falls.
  */
 export const logletStateSchema = z.strictObject({
   descriptor: descriptorSchema,
@@ -219,28 +232,32 @@ export const logletStateSchema = z.strictObject({
   localTail: positionSchema,
   sealed: z.boolean(),
   /**
-   * Marks a later copy, which was made from other copies after the loglet's end became final, on a store outside the
-   * nodeset. It serves reads but counts towards no quorum.
+   * Marks a later copy, which was made from other copies after the loglet's end became final, on a store
+   * outside the nodeset. It serves reads but counts towards no quorum.
    */
   later: z.literal(true).exactOptional(),
   /**
-   * The local tail at the time of the seal. Entries that repair adds later count towards no commit quorum: two
-   * reconfigurers that reach different survivors may repair to different tails, and only one of those becomes the
-   * boundary.
+   * The local tail at the time of the seal. Entries that repair adds later count towards no commit quorum:
+   * two reconfigurers that reach different survivors may repair to different tails, and only one of those
+   * becomes the boundary.
    */
   tailAtSeal: positionSchema.exactOptional(),
   /** The chain version under which the loglet was activated on this store. */
   activatedAt: versionSchema.exactOptional(),
   close: closeRecordSchema.exactOptional(),
-  /** The store serves only positions below this one. The sequencer raises it, in order, and so does a close record. */
+  /**
+   * The store serves only positions below this one. The sequencer raises it, in order, and so does a close
+   * record.
+   */
   knownCommitted: positionSchema,
   /**
-   * Positions that are known to have failed their checksum on this store, or that were already lost when the copy was
-   * started. The spans are ascending and do not touch. At most 1,000 are listed.
+   * Positions that are known to have failed their checksum on this store, or that were already lost when the
+   * copy was started. The spans are ascending and do not touch. At most 1,000 are listed.
    */
   corrupt: z.array(spanSchema).max(LIMITS.corruptPerCopy).exactOptional(),
   /**
-   * Every entry below this position was verified against its checksum for this request. The failures are in `corrupt`.
+   * Every entry below this position was verified against its checksum for this request. The failures are in
+   * `corrupt`.
    */
   checkedTo: positionSchema.exactOptional(),
 });
@@ -250,8 +267,8 @@ export const damagedRecordSchema = z.strictObject({
   logletId: logletIdSchema,
   detail: z.string(),
   /**
-   * The original digest, if only the descriptor is damaged. The matching descriptor from another store repairs the
-   * copy.
+   * The original digest, if only the descriptor is damaged. The matching descriptor from another store
+   * repairs the copy.
    */
   descriptorDigest: digestSchema.exactOptional(),
 });
@@ -276,13 +293,17 @@ export const serverStatusSchema = z.strictObject({
   /** The store is permanently out of service, and rejects every generation. */
   retired: z.boolean(),
   /**
-   * Counts how often a client has come to rely on the store: once for each loglet given to it, and once for each
-   * `pledge`. Servers that predate pledges omit the field. It has a default, because their data must still be readable.
+   * Counts how often a client has come to rely on the store: once for each loglet given to it, and once for
+   * each `pledge`. Servers that predate pledges omit the field. It has a default, because their data must
+   * still be readable.
    */
   pledged: z.number().int().min(0).default(0),
   incarnation: incarnationSchema,
   /** Version of the software, for `doctor`. */
   software: z.string().max(128),
-  /** The disk space left for entries. With `none`, the store accepts no more entries. Absent while there is enough. */
+  /**
+   * The disk space left for entries. With `none`, the store accepts no more entries. Absent while there is
+   * enough.
+   */
   room: roomSchema.exactOptional(),
 });

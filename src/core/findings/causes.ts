@@ -22,7 +22,10 @@ export const findingSchema = z.object({
   /** The sides of a fork, as `rebuild-metastore --choose-side` takes them. */
   sides: z.array(z.string()).exactOptional(),
 });
-/** In memory, `next` is a `NextCommand`. It is converted to the schema's string form when the document is printed. */
+/**
+ * In memory, `next` is a `NextCommand`. It is converted to the schema's string form when the document is
+ * printed.
+ */
 export type WithCommand<Schema> = Omit<Frozen<z.infer<Schema>>, 'next'> & {
   readonly next: NextCommand | null;
 };
@@ -30,7 +33,10 @@ export type WithCommand<Schema> = Omit<Frozen<z.infer<Schema>>, 'next'> & {
 export type ReportedFinding = WithCommand<typeof findingSchema>;
 type Reported = Omit<ReportedFinding, 'logId' | 'logletId' | 'sides'> & { readonly logId?: string };
 
-/** One problem, with all the logs and servers that it affects. Sixty logs that lost the same server are one entry. */
+/**
+ * One problem, with all the logs and servers that it affects. Sixty logs that lost the same server are one
+ * entry.
+ */
 export const causeSchema = z.object({
   ...findingSchema.pick({ severity: true, code: true, message: true }).shape,
   logs: z.array(z.string()),
@@ -66,7 +72,10 @@ function distinct(names: readonly string[]): string[] {
   return [...new Set(names)].filter((name) => name !== '');
 }
 
-/** Returns the verb of the next command if it is `reconfigure` or `seal` and its only argument is the finding's log. */
+/**
+ * Returns the verb of the next command if it is `reconfigure` or `seal` and its only argument is the
+ * finding's log.
+ */
 export function verbFor({
   next,
   logId,

@@ -49,8 +49,8 @@ export interface LogState {
   readonly logId: LogId;
   readonly register?: Chain;
   /**
-   * The register's chain, extended by the evidence from servers and backups. Without a register, it is built from that
-   * evidence alone.
+   * The register's chain, extended by the evidence from servers and backups. Without a register, it is built
+   * from that evidence alone.
    */
   readonly rebuilt: Reconstruction;
   readonly last?: LastLoglet;
@@ -99,8 +99,8 @@ function deriveLogState(observation: Observation, logId: LogId): LogState {
 }
 
 /**
- * Updates the state with the sequencers' replies. `refused` lists the loglets whose sequencer is reachable but refuses
- * requests because it has stopped.
+ * Updates the state with the sequencers' replies. `refused` lists the loglets whose sequencer is reachable
+ * but refuses requests because it has stopped.
  */
 export function withRefused(state: ClusterState, refused: ReadonlySet<LogletId>): ClusterState {
   const servers = serversById(state.observation);
@@ -120,8 +120,8 @@ export function withoutMetaStore(
   return register === undefined ? rebuilt : reconstructLog(blind(observation), logId, NO_CONSENT);
 }
 
-// Each view is created once, because derived values are cached for each observation object and shared by thousands of
-// logs.
+// Each view is created once, because derived values are cached for each observation object and shared by
+// thousands of logs.
 const blind = once(
   (observation: Observation): Observation => ({
     ...observation,
@@ -130,8 +130,8 @@ const blind = once(
 );
 
 /**
- * Returns the observation with repository fencing disabled. A live register decides where the chain ends. If a lagging
- * repository decided instead, it would cut the chain short.
+ * Returns the observation with repository fencing disabled. A live register decides where the chain ends. If
+ * a lagging repository decided instead, it would cut the chain short.
  */
 const unfenced = once((observation: Observation): Observation => {
   const { repository, ...rest } = observation;

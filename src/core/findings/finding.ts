@@ -4,8 +4,8 @@ import { capital } from '../logNames.ts';
 import type { ClusterState } from './clusterState.ts';
 
 /**
- * `critical`: entries or the chain are lost, or may be lost at any moment. `warning`: the next failure may cause such a
- * loss.
+ * `critical`: entries or the chain are lost, or may be lost at any moment. `warning`: the next failure may
+ * cause such a loss.
  */
 export type Severity = 'critical' | 'warning' | 'info';
 
@@ -52,12 +52,14 @@ interface Explanation {
 }
 
 /**
- * The problems that a cluster of any engine can have. Codes are permanent, because scripts and playbooks depend on
- * them. They are listed worst first, which is the order in which findings are shown and in which `next` is chosen. The
- * playbooks and commands are for native clusters; a finding of a Restate cluster names its own.
+ * The problems that a cluster of any engine can have. Codes are permanent, because scripts and playbooks
+ * depend on them. They are listed worst first, which is the order in which findings are shown and in which
+ * `next` is chosen. The playbooks and commands are for native clusters; a finding of a Restate cluster names
+ * its own.
  */
 const CODES = {
-  // Listed before all findings about missing parts of its logs, because finishing the restore supplies those parts.
+  // Listed before all findings about missing parts of its logs, because finishing the restore supplies those
+  // parts.
   RESTORE_UNFINISHED: { severity: 'critical' },
   CLUSTER_REPLACED: { severity: 'critical' },
   PROMOTION_UNFINISHED: { severity: 'critical' },
@@ -94,7 +96,8 @@ const CODES = {
     playbook: 'metastore-stale',
     next: REBUILD,
     many: ({ logs }) =>
-      `The MetaStore holds outdated chains of ${logs}, which lack some segments. Do not reconfigure these logs.`,
+      `The MetaStore holds outdated chains of ${logs}, which lack some segments. ` +
+      'Do not reconfigure these logs.',
   },
   REGISTER_UNREADABLE: {
     severity: 'critical',
@@ -111,45 +114,52 @@ const CODES = {
   TAIL_WENT_BACK: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The servers of ${logs} have lost committed entries, and may have been restored from older copies. Stop the writers, because their appends would reuse positions.`,
+      `The servers of ${logs} have lost committed entries, and may have been restored from older copies. ` +
+      'Stop the writers, because their appends would reuse positions.',
   },
   BACKUP_DIFFERS: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The repository and the servers hold different entries of ${logs}. \`vlog-dr assess --verbose\` shows how to save those of the repository.`,
+      `The repository and the servers hold different entries of ${logs}. ` +
+      '`vlog-dr assess --verbose` shows how to save those of the repository.',
   },
   POSITIONS_REUSED: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The repository or a server holds committed entries that ${logs} lack. \`vlog-dr assess --verbose\` shows how to save them.`,
+      `The repository or a server holds committed entries that ${logs} lack. ` +
+      '`vlog-dr assess --verbose` shows how to save them.',
   },
   SEGMENT_LOST: {
     severity: 'critical',
     playbook: 'segment-lost',
     many: ({ logs }) =>
-      `Some positions of ${logs} are no longer on any server. A backup of the data, or an old disk that was replaced, may still have them.`,
+      `Some positions of ${logs} are no longer on any server. ` +
+      'A backup of the data, or an old disk that was replaced, may still have them.',
   },
   LOGLET_UNSEALABLE: {
     severity: 'critical',
     playbook: 'loglet-unsealable',
     next: REBUILD,
     many: ({ logs, servers }) =>
-      `The ends of ${logs} are unknown, because the copies on ${servers} are unavailable and may be the only ones of some acknowledged entries.`,
+      `The ends of ${logs} are unknown, because the copies on ${servers} are unavailable ` +
+      'and may be the only ones of some acknowledged entries.',
   },
   SEGMENT_UNREADABLE: {
     severity: 'critical',
     playbook: 'segment-lost',
     many: ({ logs, servers }) =>
-      `Some positions of ${logs} are not on any reachable server. Do not wipe ${servers}, which may have them.`,
+      `Some positions of ${logs} are not on any reachable server. ` +
+      `Do not wipe ${servers}, which may have them.`,
   },
-  // Listed before all findings that a reconfiguration fixes, because reconfigurations are refused until this is
-  // resolved.
+  // Listed before all findings that a reconfiguration fixes, because reconfigurations are refused until this
+  // is resolved.
   WRONG_REPOSITORY: {
     severity: 'critical',
     playbook: 'repository-lost',
     next: nextCommand('rebuild-metastore', '--repository-destroyed'),
     many: ({ logs }) =>
-      `The repository that ${logs} require is unavailable, so they cannot be reconfigured. Bring it back. If it is permanently lost, release the logs from this requirement.`,
+      `The repository that ${logs} require is unavailable, so they cannot be reconfigured. ` +
+      'Bring it back. If it is permanently lost, release the logs from this requirement.',
   },
   LOG_STUCK_SEALED: {
     severity: 'critical',
@@ -163,52 +173,60 @@ const CODES = {
     playbook: 'log-stuck',
     next: reconfigureLog,
     many: ({ logs }) =>
-      `${capital(logs)} take no appends, because a new loglet was installed but never activated. No entries are lost.`,
+      `${capital(logs)} take no appends, because a new loglet was installed but never activated. ` +
+      'No entries are lost.',
   },
   LOG_NOT_WRITABLE: {
     severity: 'critical',
     playbook: 'logservers-lost',
     next: reconfigureLog,
     many: ({ logs, servers }) =>
-      `${capital(logs)} take no appends: without ${servers}, too few servers are left for their last loglets.`,
+      `${capital(logs)} take no appends: without ${servers}, ` +
+      'too few servers are left for their last loglets.',
   },
   PARTITION_BROKEN: { severity: 'critical' },
   SEGMENTS_WITHHELD: { severity: 'critical' },
   PARTITION_UNUSABLE: {
     severity: 'critical',
     many: ({ logs }) =>
-      `The partitions of ${logs} do not answer calls, although their logs take records. \`vlog-dr assess --verbose\` shows what is known of the cause.`,
+      `The partitions of ${logs} do not answer calls, although their logs take records. ` +
+      '`vlog-dr assess --verbose` shows what is known of the cause.',
   },
   CREDENTIALS_REFUSED: {
     severity: 'warning',
     next: nextCommand('doctor'),
     many: ({ servers }) =>
-      `${servers} are running, but reject this machine's credentials. They were not examined. Check the token and its role.`,
+      `${servers} are running, but reject this machine's credentials. They were not examined. ` +
+      'Check the token and its role.',
   },
   TLS_FAILED: {
     severity: 'warning',
     next: nextCommand('doctor'),
     many: ({ servers }) =>
-      `The TLS handshakes with ${servers} failed. They were not examined. Check the CA file, the certificates and the clocks.`,
+      `The TLS handshakes with ${servers} failed. They were not examined. ` +
+      'Check the CA file, the certificates and the clocks.',
   },
   STORAGE_FAILED: {
     severity: 'warning',
     many: ({ servers }) =>
-      `${servers} answer, but have stopped storing records after a write error. Free or repair their disks, and restart them one at a time.`,
+      `${servers} answer, but have stopped storing records after a write error. ` +
+      'Free or repair their disks, and restart them one at a time.',
   },
   PARTITION_UNDER_REPLICATED: { severity: 'warning' },
   PARTITION_SNAPSHOT_MISSING: { severity: 'warning' },
   SUCCESSOR_IMPOSSIBLE: {
     severity: 'warning',
     many: ({ logs }) =>
-      `The remaining servers are too few, or in too few zones, for the next loglets of ${logs}. Add servers before the next loss.`,
+      `The remaining servers are too few, or in too few zones, for the next loglets of ${logs}. ` +
+      'Add servers before the next loss.',
   },
   SEQUENCER_GONE: {
     severity: 'warning',
     playbook: 'log-stuck',
     next: reconfigureLog,
     many: ({ logs }) =>
-      `${capital(logs)} take no appends, because their sequencers are gone. A reconfiguration starts new ones, and clients do that automatically on their next append.`,
+      `${capital(logs)} take no appends, because their sequencers are gone. ` +
+      'A reconfiguration starts new ones, and clients do that automatically on their next append.',
   },
   DESCRIPTORS_DIFFER: {
     severity: 'critical',
@@ -227,7 +245,8 @@ const CODES = {
     playbook: 'entries-corrupt',
     next: nextCommand('repair'),
     many: ({ servers }) =>
-      `${servers} hold damaged records. They are not used, and they weaken every proof that depends on these servers.`,
+      `${servers} hold damaged records. ` +
+      'They are not used, and they weaken every proof that depends on these servers.',
   },
   LOGLET_ONE_LOSS_FROM_UNSEALABLE: {
     severity: 'warning',
@@ -245,7 +264,8 @@ const CODES = {
   SERVER_UNREACHABLE_FROM_HERE: {
     severity: 'warning',
     many: ({ servers }) =>
-      `This machine cannot reach ${servers}, but they take part in the cluster. Do not give them up. Add addresses that reach them to the configuration.`,
+      `This machine cannot reach ${servers}, but they take part in the cluster. Do not give them up. ` +
+      'Add addresses that reach them to the configuration.',
   },
   SERVER_WAITING: {
     severity: 'warning',
@@ -254,7 +274,8 @@ const CODES = {
   STORAGE_DATA_LOSS: {
     severity: 'warning',
     many: ({ servers }) =>
-      `${servers} report that they lost records. They count toward seals, but their answers do not prove that a record is absent.`,
+      `${servers} report that they lost records. ` +
+      'They count toward seals, but their answers do not prove that a record is absent.',
   },
   REGISTERS_DIFFER: { severity: 'warning' },
   SERVER_STALE: {
@@ -274,7 +295,8 @@ const CODES = {
     severity: 'warning',
     next: nextCommand('repair'),
     many: ({ logs, servers }) =>
-      `${servers} came back with entries of ${logs} that were given up, and still serve them to clients with an older chain.`,
+      `${servers} came back with entries of ${logs} that were given up, ` +
+      'and still serve them to clients with an older chain.',
   },
   DISK_FILLING: {
     severity: 'warning',
@@ -303,7 +325,9 @@ const CODES = {
   REGISTER_FILLING: {
     severity: 'warning',
     many: ({ logs }) =>
-      `The chains of ${logs} take more than half of the size that the MetaStore accepts. A log whose register is full cannot be reconfigured. \`vlog-dr assess --verbose\` shows the sizes and the remedies.`,
+      `The chains of ${logs} take more than half of the size that the MetaStore accepts. ` +
+      'A log whose register is full cannot be reconfigured. ' +
+      '`vlog-dr assess --verbose` shows the sizes and the remedies.',
   },
   METASTORE_DEGRADED: { severity: 'warning', next: nextCommand('doctor') },
   ARCHIVE_GAP: { severity: 'critical' },
@@ -336,7 +360,8 @@ const CODES = {
     severity: 'warning',
     next: nextCommand('backup'),
     many: ({ logs }) =>
-      `The backups of ${logs} are older than the chains. A recovery from backups alone would miss the later changes.`,
+      `The backups of ${logs} are older than the chains. ` +
+      'A recovery from backups alone would miss the later changes.',
   },
   SERVICES_MISSING: { severity: 'warning' },
   STANDBY_OUTDATED: { severity: 'warning' },
@@ -358,7 +383,8 @@ const CODES = {
   ABANDONED: {
     severity: 'info',
     many: ({ logs }) =>
-      `Recoveries left loglets of ${logs} out. \`vlog-dr assess --verbose\` names them, and says whether they hold entries that are missing from the log.`,
+      `Recoveries left loglets of ${logs} out. \`vlog-dr assess --verbose\` names them, ` +
+      'and says whether they hold entries that are missing from the log.',
   },
 } satisfies Readonly<Record<string, Explanation>>;
 

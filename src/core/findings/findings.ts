@@ -32,8 +32,8 @@ export function runChecks(state: ClusterState): Finding[] {
 }
 
 /**
- * While the MetaStore is split, these findings describe only the side that happened to answer, and their remedies would
- * write to that side.
+ * While the MetaStore is split, these findings describe only the side that happened to answer, and their
+ * remedies would write to that side.
  */
 const DEPEND_ON_ENDPOINT: ReadonlySet<FindingCode> = new Set<FindingCode>([
   'METASTORE_LOST',

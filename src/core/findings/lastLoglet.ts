@@ -24,7 +24,10 @@ type Taking =
   | 'appends'
   /** Only the sequencer is missing. */
   | 'appends after a new sequencer'
-  /** The loglet is sealed, or ended by an accepted loss. It will never accept appends again, even if servers return. */
+  /**
+   * The loglet is sealed, or ended by an accepted loss. It will never accept appends again, even if servers
+   * return.
+   */
   | 'nothing: sealed'
   /** The loglet is not activated, and returning servers would not change that. */
   | 'nothing: not activated'
@@ -88,8 +91,8 @@ interface Seen {
 
 function judgeAppends(info: LogletInfo & { readonly durability: Durability }, seen: Seen): Taking {
   const { live, unseen, full } = seen;
-  // After an accepted loss the log continues in another loglet, even if the servers with the lost entries return
-  // unsealed.
+  // After an accepted loss the log continues in another loglet, even if the servers with the lost entries
+  // return unsealed.
   if (info.segment?.loss !== undefined) return 'nothing: sealed';
   const system = quorumSystem(info.durability, info.nodeset);
   const commits = (ids: readonly ServerId[]): boolean => containsCommitQuorum(system, new Set(ids));
@@ -113,8 +116,8 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
 }
 
 /**
- * A sequencer lives in one process, so it does not survive a restart of its server. It also stops at the first sealed
- * copy that it meets, even if a commit quorum of other copies is still open.
+ * A sequencer lives in one process, so it does not survive a restart of its server. It also stops at the
+ * first sealed copy that it meets, even if a commit quorum of other copies is still open.
  */
 function hasSequencer(info: LogletInfo, { live, servers, refused }: Seen): boolean {
   if (live.some(({ state }) => state.sealed) || refused?.has(info.logletId) === true) return false;
@@ -138,8 +141,8 @@ function sequencersOf({ descriptor, segment }: LogletInfo): readonly Descriptor[
 export interface Margin {
   readonly sealable: boolean;
   /**
-   * The number of further losses that make the loglet unsealable. It is 0 if it already is, and absent if no loss can
-   * do that.
+   * The number of further losses that make the loglet unsealable. It is 0 if it already is, and absent if no
+   * loss can do that.
    */
   readonly losses?: number;
   /** The single failures that would make the loglet unsealable: of one server, or of one whole zone. */
@@ -178,7 +181,9 @@ export function marginIn(
   };
 }
 
-/** Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged. */
+/**
+ * Returns the tail that a commit quorum of reachable stores holds, or that a store knows to be acknowledged.
+ */
 export function lowerBound({ info, live }: LastLoglet): Position {
   const answers = tailAnswers(live);
   const { durability } = info;

@@ -24,7 +24,8 @@ import { ownPart, ownSpans } from '../stripes.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
 
 /**
- * The plan that restores the copies of one ended segment, and the number of copies that are still missing afterwards.
+ * The plan that restores the copies of one ended segment, and the number of copies that are still missing
+ * afterwards.
  */
 export interface Redundancy extends Ended {
   /** The current start of the segment. Positions below it were trimmed. */
@@ -37,13 +38,16 @@ export interface Redundancy extends Ended {
   readonly completions: readonly Completion[];
   /** Servers that do not hold the segment, and get a copy of it. */
   readonly newCopies: readonly NodesetMember[];
-  /** Positions that no server holds and that an operator gave up. New copies are made without them. The key is the stripe of the copies, if they have one. */
+  /**
+   * Positions that no server holds and that an operator gave up. New copies are made without them. The key is
+   * the stripe of the copies, if they have one.
+   */
   readonly lost: ReadonlyMap<number | undefined, readonly Span[]>;
   /** The later copies that the chain lists once the plan is applied. */
   readonly laterCopies: readonly NodesetMember[];
   /**
-   * The number of complete copies still missing afterwards, because their servers are awaited or no copy can be made.
-   * A segment that is read from the repository needs none.
+   * The number of complete copies still missing afterwards, because their servers are awaited or no copy can
+   * be made. A segment that is read from the repository needs none.
    */
   readonly short: number;
 }
@@ -59,9 +63,9 @@ interface Completion {
 /**
  * Plans the copies of all ended segments of a log. This function is pure.
  *
- * A copy is replaced if it cannot return, because its disk was replaced or its store was retired. An unreachable server
- * may return soon, so the plan waits for it unless it is in `replace`. A server in `replace` that answers is still used
- * as a source.
+ * A copy is replaced if it cannot return, because its disk was replaced or its store was retired. An
+ * unreachable server may return soon, so the plan waits for it unless it is in `replace`. A server in
+ * `replace` that answers is still used as a source.
  */
 export function planRedundancy(
   state: ClusterState,
@@ -110,7 +114,10 @@ interface Planning {
   readonly taken: ReadonlySet<ServerId>;
 }
 
-/** Plans the copies of one stripe of `loglet`, or of the whole loglet unless its stripes have separate nodesets. */
+/**
+ * Plans the copies of one stripe of `loglet`, or of the whole loglet unless its stripes have separate
+ * nodesets.
+ */
 function planStripe(
   { state, log, register, replace, held, taken }: Planning,
   ended: Ended & { readonly info: StripeInfo },
@@ -166,7 +173,10 @@ function planStripe(
   };
 }
 
-/** Reports whether readers get all of these positions from the repository, apart from those that were given up. */
+/**
+ * Reports whether readers get all of these positions from the repository, apart from those that were given
+ * up.
+ */
 function isArchived({ archive, lost = [] }: LogletInfo, span: Span): boolean {
   return archive !== undefined && without(span, [...archive.spans, ...lost]).length === 0;
 }
@@ -185,12 +195,15 @@ function findCloseRecord(
   // A copy's close record may name a successor that is not in the chain, so check the successor.
   if (info.close?.successor.logletId === next.logletId) return info.close;
   if (mayReturn(state, log, next).length > 0) return undefined;
-  // The successor's disks were lost, so the chain version that installed it is unknown. Use the register's version,
-  // which is at least as high.
+  // The successor's disks were lost, so the chain version that installed it is unknown. Use the register's
+  // version, which is at least as high.
   return toCloseRecord(inRegister, { ...next, start: end, chainVersion: register.version });
 }
 
-/** Plans how to complete a copy from the other copies. Returns `undefined` if they have no entry that it lacks. */
+/**
+ * Plans how to complete a copy from the other copies. Returns `undefined` if they have no entry that it
+ * lacks.
+ */
 function planCompletion(
   copy: Copy,
   { live, from, end }: { readonly live: readonly Copy[]; readonly from: Position; readonly end: Position },
@@ -200,12 +213,13 @@ function planCompletion(
   const damaged = within({ from: largest(firstHeld, from), to: end }, corrupt).flatMap((span) =>
     without(span, uncovered(span, others)),
   );
-  // The copy can grow only up to the first position that no other copy holds. Positions that were already lost when the
-  // copy was created do not stop it.
+  // The copy can grow only up to the first position that no other copy holds. Positions that were already
+  // lost when the copy was created do not stop it.
   const gaps = localTail < end ? uncovered({ from: localTail, to: end }, others) : [];
   const [gap] = gaps.flatMap((one) => without(one, corrupt));
   const reach = gap === undefined ? end : gap.from;
-  // A copy never accepts entries beyond its close record, even if a recovery left out the successor that closed it.
+  // A copy never accepts entries beyond its close record, even if a recovery left out the successor that
+  // closed it.
   const { close } = copy.state;
   const to = close !== undefined && close.end < reach ? close.end : reach;
   if (localTail >= to) return damaged.length === 0 ? undefined : { copy, damaged };
@@ -227,8 +241,8 @@ export function becomesWhole(
 }
 
 /**
- * Returns the gaps in these copies. Returns `undefined` if a gap was not given up, or if there are more gaps than a
- * store can list.
+ * Returns the gaps in these copies. Returns `undefined` if a gap was not given up, or if there are more gaps
+ * than a store can list.
  */
 function givenUp(
   live: readonly Copy[],
@@ -282,7 +296,9 @@ function copiesHeld(segments: readonly Ended[]): Map<ServerId, number> {
   return held;
 }
 
-/** Places each copy in the zone with the fewest copies, and within that zone on the server with the fewest. */
+/**
+ * Places each copy in the zone with the fewest copies, and within that zone on the server with the fewest.
+ */
 function place(
   candidates: readonly NodesetMember[],
   need: {
@@ -322,8 +338,8 @@ interface Ended {
 }
 
 /**
- * Returns the segments that are not entirely trimmed and whose end is final. An end is final once the segment or a
- * later one was closed, or a later one was activated on a commit quorum.
+ * Returns the segments that are not entirely trimmed and whose end is final. An end is final once the segment
+ * or a later one was closed, or a later one was activated on a commit quorum.
  */
 export function endedSegments(log: LogState, { segments, trimPoint }: Chain): Ended[] {
   const ended: Ended[] = [];
@@ -334,7 +350,8 @@ export function endedSegments(log: LogState, { segments, trimPoint }: Chain): En
     const info = before && findLoglet(log, before.logletId);
     isFinal ||= (next !== undefined && showsActive(next)) || info?.close !== undefined;
     if (!isFinal || info === undefined || next === undefined) continue;
-    // An empty segment is kept: servers may hold entries that were given up, and must learn where the segment ends.
+    // An empty segment is kept: servers may hold entries that were given up, and must learn where the segment
+    // ends.
     if (next.start <= trimPoint && info.start < next.start) continue;
     ended.push({ info, end: next.start, next });
   }

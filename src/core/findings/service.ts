@@ -32,7 +32,10 @@ export interface Served {
   readonly findings: readonly { readonly code: string; readonly logId?: string }[];
 }
 
-/** Describes which positions can be read and written now, and by which clients. An assessment starts with this text. */
+/**
+ * Describes which positions can be read and written now, and by which clients. An assessment starts with this
+ * text.
+ */
 export function describeService({ cluster, verdict, logs, findings }: Served): string {
   if (verdict === 'unreachable') return 'No server and no MetaStore is reachable.';
   if (findings.some(({ code }) => code === 'STANDBY')) return 'This is a warm standby.';
@@ -40,7 +43,8 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
     return findings.some(({ code }) => code === 'METASTORE_ACCESS_FAILED')
       ? 'The logs could not be examined.'
       : 'No log is known.';
-  // For Restate, only `verify` determines which records are readable, and clients do not use the logs directly.
+  // For Restate, only `verify` determines which records are readable, and clients do not use the logs
+  // directly.
   if (cluster.engine === 'restate') return describeAppends(logs);
   if (logs.some(({ taking }) => taking === NOT_EXAMINED)) return describeAppends(logs);
   const sentences =
@@ -73,7 +77,10 @@ function ofOne(log: ServedLog, findings: Served['findings']): string {
     : 'Unreachable servers may hold more entries.';
   const isRolledBack = findings.some((one) => one.code === 'TAIL_WENT_BACK' && one.logId === logId);
   const more = isRolledBack ? ' Its later entries are missing.' : hasUnknownEnd(log) ? ` ${where}` : '';
-  return `${takes}, ${writable ? 'and' : 'but'} positions ${trimPoint} to ${tail} can be read${except}.${more}`;
+  return (
+    `${takes}, ${writable ? 'and' : 'but'} positions ${trimPoint} to ${tail} can ` +
+    `be read${except}.${more}`
+  );
 }
 
 function describeAppends(logs: readonly ServedLog[]): string {
@@ -94,7 +101,10 @@ function describeAppends(logs: readonly ServedLog[]): string {
   if (stuck.length === 0) return all;
   if (stuck.length === logs.length) return none;
   const others = logs.length - stuck.length;
-  return `${capital(logsText(stuck))} ${inflect(stuck.length, 'takes', 'take')} no appends; the other ${inflect(others, 'one does', `${others} do`)}.`;
+  return (
+    `${capital(logsText(stuck))} ${inflect(stuck.length, 'takes', 'take')} no appends; ` +
+    `the other ${inflect(others, 'one does', `${others} do`)}.`
+  );
 }
 
 function ofMany(logs: readonly ServedLog[]): string[] {
@@ -102,7 +112,8 @@ function ofMany(logs: readonly ServedLog[]): string[] {
   const reads =
     partial.length === 0
       ? 'Everything can be read.'
-      : `Parts of ${logsText(partial)} cannot be read${partial.length === logs.length ? '' : '; everything else can'}.`;
+      : `Parts of ${logsText(partial)} cannot be ` +
+        `read${partial.length === logs.length ? '' : '; everything else can'}.`;
   return [describeAppends(logs), reads];
 }
 
@@ -115,7 +126,9 @@ export function isWhole(log: ServedLog): boolean {
   return log.segments.every(({ missing }) => missing.length === 0) && !hasUnknownEnd(log);
 }
 
-/** Entries may exist only on unreachable servers, unless the sequencer reports that the log ends before them. */
+/**
+ * Entries may exist only on unreachable servers, unless the sequencer reports that the log ends before them.
+ */
 function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
   const end = tailKind === 'acknowledged' && tail !== null ? tail : undefined;
   return loss.possiblyLost.some(({ from }) => end === undefined || from < end);
@@ -124,9 +137,9 @@ function hasUnknownEnd({ loss, tail, tailKind }: ServedLog): boolean {
 /**
  * Computes what would be lost if all unreachable servers never came back.
  *
- * A live register proves that nothing follows its last segment, so the servers need not prove that too. Positions after
- * a fork are still possibly lost, because the register holds only one side. Positions below `known` are known to have
- * been acknowledged.
+ * A live register proves that nothing follows its last segment, so the servers need not prove that too.
+ * Positions after a fork are still possibly lost, because the register holds only one side. Positions below
+ * `known` are known to have been acknowledged.
  */
 export function lossNow({ register, rebuilt }: LogState, known: Position | undefined): Omit<Loss, 'safe'> {
   const gaps = rebuilt.segments.flatMap((segment) => segment.missing);
@@ -150,8 +163,8 @@ export function lossNow({ register, rebuilt }: LogState, known: Position | undef
 }
 
 /**
- * Drops the positions below `known`. A store knows that they were acknowledged, even if the surviving copies alone
- * cannot prove it.
+ * Drops the positions below `known`. A store knows that they were acknowledged, even if the surviving copies
+ * alone cannot prove it.
  */
 function above(known: Position | undefined, intervals: readonly Interval[]): Interval[] {
   if (known === undefined) return [...intervals];

@@ -2,8 +2,8 @@ import { grouped } from '../compare.ts';
 import { type Location, zoneOf } from '../durability.ts';
 
 /**
- * The levels of failure domain, widest first. A domain has a fully qualified name: region `eu`, zone `eu/a`, rack
- * `eu/a/r1`, server `s1`.
+ * The levels of failure domain, widest first. A domain has a fully qualified name: region `eu`, zone `eu/a`,
+ * rack `eu/a/r1`, server `s1`.
  */
 export const LEVELS = ['region', 'zone', 'rack', 'server'] as const;
 export type Level = (typeof LEVELS)[number];
@@ -70,8 +70,8 @@ export interface FatalLosses {
 }
 
 /**
- * Finds the minimal sets of domains of one level whose loss is fatal. `isFatal` must be monotone: any superset of a
- * fatal loss is also fatal.
+ * Finds the minimal sets of domains of one level whose loss is fatal. `isFatal` must be monotone: any
+ * superset of a fatal loss is also fatal.
  */
 export function minimalFatalLosses<T extends Placed>(
   level: Level,
@@ -86,8 +86,8 @@ export function minimalFatalLosses<T extends Placed>(
   const looked = new Set<string>();
   const hasGivenUp = () => looked.size >= LOOKED_AT || found.length > LISTED;
   /**
-   * Finds the minimal losses that include none of the `spared` domains. No minimal loss contains another, so after
-   * finding one, the search continues by sparing each of its domains in turn.
+   * Finds the minimal losses that include none of the `spared` domains. No minimal loss contains another, so
+   * after finding one, the search continues by sparing each of its domains in turn.
    */
   const search = (spared: readonly number[]): void => {
     const key = spared.join();

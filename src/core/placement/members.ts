@@ -12,8 +12,8 @@ export interface PlacedMember extends Placed {
 export const SHOWN_LEVELS = ['region', 'zone', 'server'] as const satisfies readonly Level[];
 
 /**
- * Chooses `count` members for a MetaStore. It takes configured members first. If there are too few, it adds new ones in
- * the zones that the cluster already uses.
+ * Chooses `count` members for a MetaStore. It takes configured members first. If there are too few, it adds
+ * new ones in the zones that the cluster already uses.
  */
 export function grownTo(
   configured: readonly PlacedMember[],
@@ -36,8 +36,8 @@ export function grownTo(
 }
 
 /**
- * Finds the losses that cost the majority. A member without a location could be anywhere, so it counts as lost with
- * every domain.
+ * Finds the losses that cost the majority. A member without a location could be anywhere, so it counts as
+ * lost with every domain.
  */
 export function assessPlacement(members: readonly PlacedMember[]): MemberPlacement {
   const placeless = members.filter(({ location }) => location === undefined).length;
@@ -64,7 +64,10 @@ export function mergeFatal(found: readonly FatalLosses[]): MemberPlacement['fata
 const lossSchema = z.object({ level: z.enum(LEVELS), names: z.array(z.string()) });
 const losses = z.array(lossSchema);
 
-/** Each loss is minimal: no smaller loss at that level is fatal. `complete` is false if more such losses exist. */
+/**
+ * Each loss is minimal: no smaller loss at that level is fatal. `complete` is false if more such losses
+ * exist.
+ */
 const fatalSchema = z.object({ losses, complete: z.boolean() });
 
 const placedLogletSchema = z.object({
@@ -95,8 +98,8 @@ export const placeResultSchema = z.object({
     kind: z.string(),
     ...memberPlacementSchema.shape,
     /**
-     * The quorum after the loss given by `--lose`. It is `unknown` if it depends on a member whose location is not
-     * known.
+     * The quorum after the loss given by `--lose`. It is `unknown` if it depends on a member whose location
+     * is not known.
      */
     quorum: z.enum(['kept', 'lost', 'unknown']).nullable(),
   }),
@@ -107,8 +110,8 @@ export const placeResultSchema = z.object({
       logId: logIdSchema,
       chainFrom: z.enum(['register', 'snapshot']),
       /**
-       * The earlier segments that may lose every copy guaranteed by their durability policy, given the loss in
-       * `--lose`.
+       * The earlier segments that may lose every copy guaranteed by their durability policy, given the loss
+       * in `--lose`.
        */
       segmentsAtRisk: z.array(
         z.object({ index: z.number(), logletId: logletIdSchema, start: positionSchema, end: positionSchema }),

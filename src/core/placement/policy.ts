@@ -25,8 +25,9 @@ interface IntolerableNodeset {
 }
 
 /**
- * Searches all nodesets that the policy admits for one that a tolerated loss makes unsealable. For each set of lost
- * servers, the worst nodeset includes as many of them as fit, and as few other servers as the policy allows.
+ * Searches all nodesets that the policy admits for one that a tolerated loss makes unsealable. For each set
+ * of lost servers, the worst nodeset includes as many of them as fit, and as few other servers as the policy
+ * allows.
  */
 export function intolerableNodeset(
   policy: NodesetPolicy,

@@ -3,7 +3,10 @@ import type { PlacedLogletReport } from './members.ts';
 
 type Fatal = PlacedLogletReport['fatalForData'];
 
-/** Formats fatal losses, such as `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`. Each set is fatal by itself. */
+/**
+ * Formats fatal losses, such as `region eu; zone eu/a+eu/b, eu/a+us/c; server s1+s2`. Each set is fatal by
+ * itself.
+ */
 export function fatalText({ losses, complete }: Fatal): string {
   if (losses.length === 0) return '(no such loss was found)';
   const levels = [...new Set(losses.map(({ level }) => level))];

@@ -24,8 +24,8 @@ export interface Tolerance {
 }
 
 /**
- * Yields each way to lose the tolerated number of whole regions and zones. Smaller losses are skipped, because they are
- * never worse. The caller chooses which of the servers in `left` are lost in addition.
+ * Yields each way to lose the tolerated number of whole regions and zones. Smaller losses are skipped,
+ * because they are never worse. The caller chooses which of the servers in `left` are lost in addition.
  */
 export function* toleratedDomains<T extends Placed>(
   all: readonly T[],
@@ -61,8 +61,8 @@ function* choices(names: readonly string[], count: number): Generator<readonly s
 }
 
 /**
- * Finds a tolerated loss that leaves the loglet unsealable, so that acknowledged entries may exist only on lost
- * servers.
+ * Finds a tolerated loss that leaves the loglet unsealable, so that acknowledged entries may exist only on
+ * lost servers.
  */
 export function toleratedDataLoss(
   { nodeset, durability }: { readonly nodeset: readonly NodesetMember[]; readonly durability: Durability },
@@ -80,8 +80,8 @@ export function toleratedDataLoss(
 }
 
 /**
- * Picks `count` servers whose loss makes the loglet unsealable. At each step, there is always a server whose loss
- * reduces the remaining margin by one.
+ * Picks `count` servers whose loss makes the loglet unsealable. At each step, there is always a server whose
+ * loss reduces the remaining margin by one.
  */
 function worstServers(system: QuorumSystem, responders: ReadonlySet<ServerId>, count: number): ServerId[] {
   const left = new Set(responders);
@@ -100,8 +100,8 @@ function without(all: ReadonlySet<ServerId>, one: ServerId): Set<ServerId> {
 }
 
 /**
- * Finds a tolerated loss after which the remaining servers cannot host a successor. Appends then stop with the next
- * failure, if not earlier.
+ * Finds a tolerated loss after which the remaining servers cannot host a successor. Appends then stop with
+ * the next failure, if not earlier.
  */
 export function toleratedHostLoss(
   { nextRules, universe }: Pick<PlacedLoglet, 'nextRules' | 'universe'>,
@@ -111,8 +111,8 @@ export function toleratedHostLoss(
     nextRules.flatMap(({ durability: d }) => (d.kind === 'any-of' ? d.quorums.flat() : [])),
   );
   for (const { losses, left } of toleratedDomains(universe, tolerance)) {
-    // Try two orders: losing the only server of a zone loses the zone, and losing a server that an `any-of` policy
-    // names breaks the policy.
+    // Try two orders: losing the only server of a zone loses the zone, and losing a server that an `any-of`
+    // policy names breaks the policy.
     const bySize = smallestZonesFirst(left);
     for (const order of [
       bySize,
@@ -173,8 +173,8 @@ export interface PlacedServer extends Placed {
  */
 export const logletOutcomeSchema = z.object({
   /**
-   * Whether no acknowledged entry exists only on lost servers, and the survivors can seal. For every policy these two
-   * conditions are equivalent (protocol §2).
+   * Whether no acknowledged entry exists only on lost servers, and the survivors can seal. For every policy
+   * these two conditions are equivalent (protocol §2).
    */
   sealable: z.boolean(),
   /** Whether the survivors can form the nodeset of an admissible successor. */
@@ -202,8 +202,8 @@ export function judgeLoglet(
     sealable,
     canHost,
     appends: isUntouched ? 'go on' : moves,
-    // Either the loglet is active on a commit quorum, or the lost servers cannot host an unseen successor (protocol
-    // §5).
+    // Either the loglet is active on a commit quorum, or the lost servers cannot host an unseen successor
+    // (protocol §5).
     rebuildProven: commits || (sealable && !couldHide),
   };
 }
@@ -212,7 +212,9 @@ function member({ id, location }: PlacedServer) {
   return { serverId: id, location };
 }
 
-/** Reports whether the policy no longer guarantees that every entry of a sealed segment has a surviving copy. */
+/**
+ * Reports whether the policy no longer guarantees that every entry of a sealed segment has a surviving copy.
+ */
 export function isSegmentAtRisk(
   { nodeset, durability }: Pick<PlacedLoglet, 'nodeset' | 'durability'>,
   lost: ReadonlySet<ServerId>,
@@ -237,8 +239,9 @@ export function isMajority(count: number, of: number): boolean {
 }
 
 /**
- * Chooses `count` members for a MetaStore, so that the failure of any one region or zone loses as few as possible. The
- * members in `keep` are always chosen, wherever they are. Ties follow the order of `candidates`.
+ * Chooses `count` members for a MetaStore, so that the failure of any one region or zone loses as few as
+ * possible. The members in `keep` are always chosen, wherever they are. Ties follow the order of
+ * `candidates`.
  */
 export function chooseMembers<T extends Placed>(
   candidates: readonly T[],

@@ -15,7 +15,10 @@ export interface BeyondEnd {
   readonly problems: readonly LogProblem[];
   /** The lowest position whose committed entry the chain lacks. */
   readonly firstMissing?: Position;
-  /** The position at which the last loglet ends without the repository. Absent if the repository holds nothing beyond it. */
+  /**
+   * The position at which the last loglet ends without the repository. Absent if the repository holds nothing
+   * beyond it.
+   */
   readonly found?: Position;
   /** The lowest position at which the log may continue. Absent together with `found`. */
   readonly continueAt?: Position;
@@ -40,8 +43,9 @@ export function backedUpOf(
 }
 
 /**
- * Compares a rebuilt chain with the entries in the repository. Only committed entries are backed up, so an entry beyond the
- * end of its loglet shows that stores were rolled back, or that the end was found without the right ones.
+ * Compares a rebuilt chain with the entries in the repository. Only committed entries are backed up, so an
+ * entry beyond the end of its loglet shows that stores were rolled back, or that the end was found without
+ * the right ones.
  */
 export function findBeyondEnd(input: BeyondEndInput): BeyondEnd {
   const { backedUp, path, branching, end, trimPoint, chains } = input;
@@ -65,7 +69,8 @@ export function findBeyondEnd(input: BeyondEndInput): BeyondEnd {
   });
   const problems = reused.map(({ index, from, to }) =>
     toProblem(
-      `The repository holds committed entries of segment ${index} up to ${to}, but the log continued at ${from} without them.`,
+      `The repository holds committed entries of segment ${index} up to ${to}, ` +
+        `but the log continued at ${from} without them.`,
     ),
   );
   const [highest] = [...held.values()].sort((a, b) => (a.to > b.to ? -1 : 1));
@@ -76,16 +81,21 @@ export function findBeyondEnd(input: BeyondEndInput): BeyondEnd {
   const continueAt = largest(highest.to, last.state === 'unsealable' ? 0n : highestTail(tip));
   const beyond = { firstMissing: reused[0]?.from ?? found, found, continueAt };
   const isTip = highest.logletId === tip.logletId;
-  // The operator has to accept the loss of an unsealable loglet in any case, and its backup only reduces that loss.
+  // The operator has to accept the loss of an unsealable loglet in any case, and its backup only reduces that
+  // loss.
   if (isTip && last.state === 'unsealable') return { problems, ...beyond };
   const of = isTip ? 'it' : `loglet ${highest.logletId}, which is not in this chain,`;
   const problem = toProblem(
-    `Segment ${tip.index} ends at ${found} on its servers, but the repository holds committed entries of ${of} up to ${highest.to}. Servers may have been restored from older copies, and more entries may have been acknowledged. The log would continue at ${continueAt}.`,
+    `Segment ${tip.index} ends at ${found} on its servers, but the repository holds committed ` +
+      `entries of ${of} up to ${highest.to}. Servers may have been restored from older copies, ` +
+      `and more entries may have been acknowledged. The log would continue at ${continueAt}.`,
   );
   return { problems: [...problems, problem], ...beyond };
 }
 
-/** Returns the end of the last loglet if it is known to lie below `committed`, and no operator has decided it. */
+/**
+ * Returns the end of the last loglet if it is known to lie below `committed`, and no operator has decided it.
+ */
 function endBelow({ tip, last }: EndOfChain, committed: Position): Position | undefined {
   const { durability, segment } = tip;
   if (segment?.loss !== undefined) return undefined;

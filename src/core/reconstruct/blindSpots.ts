@@ -4,8 +4,9 @@ import type { ServerId } from '../ids.ts';
 import type { Witnesses } from './candidates.ts';
 
 /**
- * The places in which a loglet of this log could exist, or have existed, without any trace in the evidence. No rule can
- * exclude that an operator's action put one there, so a plan names these places in its assumptions (protocol §5).
+ * The places in which a loglet of this log could exist, or have existed, without any trace in the evidence.
+ * No rule can exclude that an operator's action put one there, so a plan names these places in its
+ * assumptions (protocol §5).
  */
 export interface BlindSpots {
   /** Servers that did not answer, or whose records are damaged. */
@@ -30,7 +31,8 @@ export function findBlindSpots({ path, loglets, servers, damagedServers, trims }
   );
   const blind = [...unheard, ...newDisks];
   const rules = new Set(loglets.map(({ descriptor }) => descriptor?.nextRules));
-  // The rules of a loglet without a descriptor are unknown, and a trim may have deleted loglets with other rules.
+  // The rules of a loglet without a descriptor are unknown, and a trim may have deleted loglets with other
+  // rules.
   const canHost =
     blind.length > 0 &&
     (trims.some(({ trimPoint }) => trimPoint > 0n) ||

@@ -8,12 +8,15 @@ export interface Branching {
   /** The chain: installed loglets, ascending by index, each the predecessor of the next. */
   readonly path: readonly LogletInfo[];
   /**
-   * Installed siblings of one generation, written by two control planes. Nothing may be changed until a side is chosen.
+   * Installed siblings of one generation, written by two control planes. Nothing may be changed until a side
+   * is chosen.
    */
   readonly forks: readonly (readonly LogletInfo[])[];
   /** Forks for which the operator has chosen a side. The chosen side is on the path. */
   readonly decided: readonly (readonly LogletInfo[])[];
-  /** The loglets of all forks, decided or not, that are not on the path. They may hold acknowledged entries. */
+  /**
+   * The loglets of all forks, decided or not, that are not on the path. They may hold acknowledged entries.
+   */
   readonly otherSides: readonly LogletInfo[];
   /** Installed once, then left out by a recovery of a later generation. */
   readonly abandoned: readonly LogletInfo[];
@@ -24,8 +27,9 @@ export interface Branching {
 }
 
 /**
- * `latest` is the greatest generation in the evidence, excluding the fence of the current recovery. `chosen` is a
- * loglet on the side of a fork that the operator keeps. It never overrides a choice that generations decide.
+ * `latest` is the greatest generation in the evidence, excluding the fence of the current recovery. `chosen`
+ * is a loglet on the side of a fork that the operator keeps. It never overrides a choice that generations
+ * decide.
  */
 export function chooseBranch(
   merged: MergedLoglets,
@@ -89,7 +93,8 @@ function withAncestors(id: LogletId | undefined, { loglets }: MergedLoglets): Se
 }
 
 /**
- * Returns the loglets that are in `roots` or descend from one of them. `loglets` must be in ascending order of index.
+ * Returns the loglets that are in `roots` or descend from one of them. `loglets` must be in ascending order
+ * of index.
  */
 function descending(loglets: readonly LogletInfo[], roots: ReadonlySet<LogletInfo>): LogletInfo[] {
   const found = new Set<LogletId>();
@@ -115,8 +120,8 @@ function childrenOf(installed: readonly LogletInfo[]): Map<LogletId, LogletInfo[
 }
 
 /**
- * Computes the greatest generation in each loglet's subtree. The side with the greatest one is the side that the latest
- * recovery chose.
+ * Computes the greatest generation in each loglet's subtree. The side with the greatest one is the side that
+ * the latest recovery chose.
  */
 function computeReach(
   installed: readonly LogletInfo[],
@@ -167,9 +172,9 @@ function compareReach(a: LogletInfo, b: LogletInfo, reach: ReadonlyMap<LogletId,
 }
 
 /**
- * Returns the roots at which the walk begins. Normally there is one. There are more if over eight consecutive segments
- * are lost and no snapshot exists. The chain then ends in the tree with the greatest generation, and ties go to the
- * greatest index.
+ * Returns the roots at which the walk begins. Normally there is one. There are more if over eight consecutive
+ * segments are lost and no snapshot exists. The chain then ends in the tree with the greatest generation, and
+ * ties go to the greatest index.
  */
 function topRoots(
   roots: readonly LogletInfo[],
@@ -182,8 +187,8 @@ function topRoots(
 }
 
 /**
- * Finds forks between disconnected trees: a loglet of another tree has the same index and generation as a loglet on the
- * path.
+ * Finds forks between disconnected trees: a loglet of another tree has the same index and generation as a
+ * loglet on the path.
  */
 function forksElsewhere(
   installed: readonly LogletInfo[],
@@ -200,7 +205,10 @@ function forksElsewhere(
   });
 }
 
-/** Returns a function that finds the root of a loglet's tree. Roots are cached, so each loglet is visited once. */
+/**
+ * Returns a function that finds the root of a loglet's tree. Roots are cached, so each loglet is visited
+ * once.
+ */
 function rootFinder(installed: readonly LogletInfo[]): (info: LogletInfo) => LogletInfo {
   const byId = new Map(installed.map((info) => [info.logletId, info]));
   const roots = new Map<LogletInfo, LogletInfo>();
@@ -226,12 +234,12 @@ function isBelow(info: LogletInfo, path: readonly LogletInfo[]): boolean {
 }
 
 /**
- * Reports whether a recovery excluded this child from the chain. That is the case if a register of a later generation
- * ended with the parent. If only a close record names the child, its generation is unknown, so its version decides
- * whether it predates the recovery.
+ * Reports whether a recovery excluded this child from the chain. That is the case if a register of a later
+ * generation ended with the parent. If only a close record names the child, its generation is unknown, so its
+ * version decides whether it predates the recovery.
  *
- * A register that ends with the parent overrules nothing if an even later generation exists. A superseded recovery may
- * have written that register after the newer recovery had put the child in its own chain.
+ * A register that ends with the parent overrules nothing if an even later generation exists. A superseded
+ * recovery may have written that register after the newer recovery had put the child in its own chain.
  */
 export function isOverruled(
   child: LogletInfo,
@@ -246,7 +254,8 @@ export function isOverruled(
 }
 
 /**
- * The greatest generation in a loglet's subtree, and the first version of that generation that is known in the subtree.
+ * The greatest generation in a loglet's subtree, and the first version of that generation that is known in
+ * the subtree.
  */
 interface Reach {
   readonly generation: Generation;
@@ -254,23 +263,24 @@ interface Reach {
 }
 
 /**
- * Reports whether `named`, a sibling that only a close record names, may rival the chosen sibling. A rival belongs to
- * the generation that the chosen side reached, or to a later one. `named` is ruled out if a recovery after the parent
- * continued from the chosen sibling, and `named` has a smaller version.
+ * Reports whether `named`, a sibling that only a close record names, may rival the chosen sibling. A rival
+ * belongs to the generation that the chosen side reached, or to a later one. `named` is ruled out if a
+ * recovery after the parent continued from the chosen sibling, and `named` has a smaller version.
  */
 function mayRival(named: LogletInfo, chosen: Reach | undefined, parent: LogletInfo | undefined): boolean {
   const before = parent?.descriptor?.generation;
   if (before === undefined || chosen === undefined) return true;
   const hasRecovery = compareGenerations(chosen.generation, before) > 0;
-  // A chain that ends with the parent shows the version at which the recovery's generation began. The chosen side shows
-  // only some version that the generation reached.
+  // A chain that ends with the parent shows the version at which the recovery's generation began. The chosen
+  // side shows only some version that the generation reached.
   const from = Math.min(chosen.from, later(chosen, parent && ownReach(parent))?.from ?? chosen.from);
   return !(hasRecovery && named.chainVersion !== undefined && named.chainVersion < from);
 }
 
 /**
- * Reports whether the register still ended with the parent at or after the version that was to install this loglet.
- * Versions only rise, so such a loglet lost its race and was never in the chain of that generation or a later one.
+ * Reports whether the register still ended with the parent at or after the version that was to install this
+ * loglet. Versions only rise, so such a loglet lost its race and was never in the chain of that generation or
+ * a later one.
  */
 function isOutdone(candidate: LogletInfo, parent: LogletInfo | undefined): boolean {
   const { descriptor } = candidate;

@@ -21,20 +21,24 @@ export interface Witnesses {
   readonly trims: readonly Claim[];
   readonly damagedServers: ReadonlySet<ServerId>;
   /**
-   * The greatest generation number in the evidence. Recoveries up to it may have made decisions that we have not seen.
+   * The greatest generation number in the evidence. Recoveries up to it may have made decisions that we have
+   * not seen.
    */
   readonly latestGeneration: number;
 }
 
-/** A candidate that accepted no entry itself, but may have a successor that none of the witnesses could have seen. */
+/**
+ * A candidate that accepted no entry itself, but may have a successor that none of the witnesses could have
+ * seen.
+ */
 export interface UnseenSuccessor {
   readonly candidate: LogletInfo;
   readonly nonWitnesses: readonly NonWitness[];
 }
 
 /**
- * Returns the copies that count towards quorums. Their store is the one that the nodeset names, is in service, and
- * answers now.
+ * Returns the copies that count towards quorums. Their store is the one that the nodeset names, is in
+ * service, and answers now.
  */
 export function liveMembers(info: LogletInfo): Copy[] {
   return info.copies.filter(
@@ -45,7 +49,10 @@ export function liveMembers(info: LogletInfo): Copy[] {
   );
 }
 
-/** Returns all copies that can serve entries now: those of members, and later copies, which count towards no quorum. */
+/**
+ * Returns all copies that can serve entries now: those of members, and later copies, which count towards no
+ * quorum.
+ */
 export function liveCopies(info: LogletInfo): Copy[] {
   const members = liveMembers(info);
   return info.copies.filter(
@@ -57,7 +64,10 @@ export function serversOf(copies: readonly Copy[]): Set<ServerId> {
   return new Set(copies.map((copy) => copy.serverId));
 }
 
-/** A loglet that is unsealed on a commit quorum cannot have been sealed on a seal quorum, so it has no successor. */
+/**
+ * A loglet that is unsealed on a commit quorum cannot have been sealed on a seal quorum, so it has no
+ * successor.
+ */
 export function isUnsealed(info: LogletInfo): boolean {
   if (info.durability === undefined || info.descriptor === undefined || info.close !== undefined)
     return false;
@@ -66,8 +76,8 @@ export function isUnsealed(info: LogletInfo): boolean {
 }
 
 /**
- * Reports whether the responders intersect every commit quorum. If so, no entry can ever be acknowledged without one of
- * them.
+ * Reports whether the responders intersect every commit quorum. If so, no entry can ever be acknowledged
+ * without one of them.
  */
 export function respondersSeal(info: LogletInfo): boolean {
   if (info.durability === undefined) return false;
@@ -75,18 +85,18 @@ export function respondersSeal(info: LogletInfo): boolean {
 }
 
 /**
- * Reports whether a candidate has no mark of installation and its responders are a seal quorum. Such a candidate never
- * held an acknowledged entry, because it is not activated on the responders. It never can, because we seal the
- * responders before we conclude anything.
+ * Reports whether a candidate has no mark of installation and its responders are a seal quorum. Such a
+ * candidate never held an acknowledged entry, because it is not activated on the responders. It never can,
+ * because we seal the responders before we conclude anything.
  */
 export function isDeadOnArrival(candidate: LogletInfo): boolean {
   return candidate.installed.length === 0 && respondersSeal(candidate);
 }
 
 /**
- * Reports whether a store in the candidate's nodeset answers without holding it. The candidate was then not provisioned
- * everywhere, so it was never installed, and the fence ensures that it never will be. A store whose trim point has
- * reached the candidate's start may have dropped it, so that store proves nothing.
+ * Reports whether a store in the candidate's nodeset answers without holding it. The candidate was then not
+ * provisioned everywhere, so it was never installed, and the fence ensures that it never will be. A store
+ * whose trim point has reached the candidate's start may have dropped it, so that store proves nothing.
  */
 export function isIncomplete(candidate: LogletInfo, witnesses: Witnesses): boolean {
   const holders = serversOf(candidate.copies);
@@ -112,19 +122,20 @@ export function coverageAfter(tip: LogletInfo, witnesses: Witnesses): Coverage {
   const stores = oldStores([...witnesses.path, tip]);
   const found = coverageWith(tip, stores, { ...witnesses, storesOf: knownStores(witnesses) });
   if (found.canHost || found.nonWitnesses.length === 0) return found;
-  // A trim never deletes the last loglet, so that loglet is still on non-witnesses. The rules that placed it are gone
-  // with its predecessors, so any non-witness could be its nodeset.
+  // A trim never deletes the last loglet, so that loglet is still on non-witnesses. The rules that placed it
+  // are gone with its predecessors, so any non-witness could be its nodeset.
   return mayBeTrimmedPast(tip, witnesses) ? { ...found, canHost: true } : found;
 }
 
 /**
- * Reports whether a trim may have deleted a successor of the loglet from the witnesses. A trim deletes only loglets that
- * start below the trim point, and a successor cannot start below a position that is known to be committed.
+ * Reports whether a trim may have deleted a successor of the loglet from the witnesses. A trim deletes only
+ * loglets that start below the trim point, and a successor cannot start below a position that is known to be
+ * committed.
  *
- * Example: A is on s1, s2 and s3, and s1 is down with entries that were never acknowledged. The log moves to B (s2, s3)
- * and then to an ensemble, and a trim deletes A and B from s2 and s3. If the ensemble fails and s1 returns, A looks like
- * the last loglet, and s2 and s3 look like witnesses. Only the trim point, which lies beyond the committed entries of
- * A, shows that they are not.
+ * Example: A is on s1, s2 and s3, and s1 is down with entries that were never acknowledged. The log moves to
+ * B (s2, s3) and then to an ensemble, and a trim deletes A and B from s2 and s3. If the ensemble fails and s1
+ * returns, A looks like the last loglet, and s2 and s3 look like witnesses. Only the trim point, which lies
+ * beyond the committed entries of A, shows that they are not.
  */
 export function mayBeTrimmedPast(info: LogletInfo, { trims, chains }: Witnesses): boolean {
   const { durability, leastGeneration } = info;
@@ -142,8 +153,8 @@ export function mayBeTrimmedPast(info: LogletInfo, { trims, chains }: Witnesses)
 }
 
 /**
- * Returns a function that computes the coverage after one loglet of the path, as if the path ended there. The stores
- * are indexed once, so that checking every loglet of a long chain takes linear time.
+ * Returns a function that computes the coverage after one loglet of the path, as if the path ended there. The
+ * stores are indexed once, so that checking every loglet of a long chain takes linear time.
  */
 function coverageAlong(witnesses: Witnesses): (info: LogletInfo, position: number) => Coverage {
   const firstNamed = new Map<StoreId, number>();
@@ -176,9 +187,10 @@ function coverageWith(
 }
 
 /**
- * A candidate may have been installed, never activated, and then sealed and extended. The client that extended it
- * followed the *candidate's* rules, so the successor's nodeset may be smaller than the tip's rules allow. Each
- * candidate therefore needs the same coverage proof as the tip, unless it is unsealed on a commit quorum.
+ * A candidate may have been installed, never activated, and then sealed and extended. The client that
+ * extended it followed the *candidate's* rules, so the successor's nodeset may be smaller than the tip's
+ * rules allow. Each candidate therefore needs the same coverage proof as the tip, unless it is unsealed on a
+ * commit quorum.
  */
 export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: Witnesses): UnseenSuccessor[] {
   return candidates.flatMap((candidate) => {
@@ -189,11 +201,12 @@ export function unseenSuccessors(candidates: readonly LogletInfo[], witnesses: W
 }
 
 /**
- * Finds the loglets from which an unseen recovery may have continued the log. A recovery may drop the last loglets of a
- * path if they never held an acknowledged entry. It then continues from an earlier loglet, under *that* loglet's rules.
+ * Finds the loglets from which an unseen recovery may have continued the log. A recovery may drop the last
+ * loglets of a path if they never held an acknowledged entry. It then continues from an earlier loglet, under
+ * *that* loglet's rules.
  *
- * This is possible for a loglet if the servers know a later generation than all of the loglet's successors show. The
- * coverage proof must then also rule out a successor that such a recovery installed.
+ * This is possible for a loglet if the servers know a later generation than all of the loglet's successors
+ * show. The coverage proof must then also rule out a successor that such a recovery installed.
  */
 export function unseenDecisions(witnesses: Witnesses): UnseenSuccessor[] {
   const { path, latestGeneration } = witnesses;
@@ -230,8 +243,8 @@ function oldStores(path: readonly LogletInfo[]): Set<StoreId> {
 }
 
 /**
- * Collects the stores of each server from all loglets, including those outside the chain. Even an orphan can show that
- * a server came back with a different disk.
+ * Collects the stores of each server from all loglets, including those outside the chain. Even an orphan can
+ * show that a server came back with a different disk.
  */
 export function storesByServer(
   loglets: Iterable<Pick<LogletInfo, 'nodeset' | 'descriptor'>>,

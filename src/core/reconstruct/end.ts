@@ -50,7 +50,10 @@ export type LastLoglet =
   | {
       readonly state: 'unsealable';
       readonly wouldSettle: readonly (readonly ServerId[])[];
-      /** The largest local tail among the responders. The log continues from here if the operator accepts the loss. */
+      /**
+       * The largest local tail among the responders. The log continues from here if the operator accepts the
+       * loss.
+       */
       readonly tailAcceptingLoss: Position;
     };
 
@@ -61,8 +64,8 @@ export interface EndOfChain {
   /** Loglets after the tip that were provisioned or installed, but never accepted an entry. */
   readonly dropped: readonly LogletInfo[];
   /**
-   * The evidence that the required repository is not the one that was in use until the end, and therefore proves
-   * nothing.
+   * The evidence that the required repository is not the one that was in use until the end, and therefore
+   * proves nothing.
    */
   readonly staleRepository?: string;
 }
@@ -76,8 +79,8 @@ interface EndInput extends Witnesses {
 export function endOfChain(input: EndInput): EndOfChain | undefined {
   const tip = input.path.at(-1);
   if (tip === undefined) return undefined;
-  // A loglet that is open on a commit quorum can have a successor only after an accepted loss. Such a candidate must be
-  // decided.
+  // A loglet that is open on a commit quorum can have a successor only after an accepted loss. Such a
+  // candidate must be decided.
   if (isUnsealed(tip) && input.candidates.length === 0) {
     const activate = !isActive(tip);
     const proof: EndProof = { kind: 'unsealed on a commit quorum' };
@@ -90,7 +93,8 @@ export function endOfChain(input: EndInput): EndOfChain | undefined {
 function isActive(info: LogletInfo): boolean {
   if (info.durability === undefined) return false;
   const active = liveMembers(info).filter((copy) => copy.state.activatedAt !== undefined);
-  // Every member that answers must accept appends, or the log would run degraded until the next reconfiguration.
+  // Every member that answers must accept appends, or the log would run degraded until the next
+  // reconfiguration.
   return (
     active.length === liveMembers(info).length &&
     containsCommitQuorum(quorumSystem(info.durability, info.nodeset), serversOf(active))
@@ -98,9 +102,9 @@ function isActive(info: LogletInfo): boolean {
 }
 
 /**
- * Under `required`, a loglet that the repository does not list was never activated, and cannot be activated once this
- * recovery occupies the slot of its snapshot. The chain therefore ends with the newest snapshot, whichever servers are
- * unreachable, provided that the repository is the one that was in use until the end.
+ * Under `required`, a loglet that the repository does not list was never activated, and cannot be activated
+ * once this recovery occupies the slot of its snapshot. The chain therefore ends with the newest snapshot,
+ * whichever servers are unreachable, provided that the repository is the one that was in use until the end.
  */
 function endByRepository(input: EndInput): EndOfChain | { readonly staleRepository?: string } {
   const newest = newestSnapshot(input.chains);
@@ -173,9 +177,9 @@ interface RepositoryState {
 }
 
 /**
- * Returns evidence that the repository has lost data, or is an older copy of the repository that was last in use. A
- * loglet's absence from such a repository proves nothing. No probe can detect a stale repository, so `undefined` means
- * only that no evidence contradicts this one.
+ * Returns evidence that the repository has lost data, or is an older copy of the repository that was last in
+ * use. A loglet's absence from such a repository proves nothing. No probe can detect a stale repository, so
+ * `undefined` means only that no evidence contradicts this one.
  */
 function whyStale({
   newest,
@@ -196,9 +200,9 @@ function whyStale({
 }
 
 /**
- * Whether the repository must list this loglet. Under `required`, a loglet is listed before it is activated and before
- * its successor is provisioned. The exception is a loglet that only a chain names: if the responders show that it was
- * never activated, it may still have been waiting for its snapshot.
+ * Whether the repository must list this loglet. Under `required`, a loglet is listed before it is activated
+ * and before its successor is provisioned. The exception is a loglet that only a chain names: if the
+ * responders show that it was never activated, it may still have been waiting for its snapshot.
  */
 function mustBeListed(info: LogletInfo): boolean {
   return (

@@ -10,7 +10,10 @@ import { type LogletInfo, successorTerms } from './logletInfo.ts';
 /** A loglet of the chain that may have an installed sibling on disks that were never checked. */
 export interface HiddenSibling {
   readonly of: LogletInfo;
-  /** Servers that are unreachable or damaged, and that no reconfiguration has checked since that loglet was provisioned. */
+  /**
+   * Servers that are unreachable or damaged, and that no reconfiguration has checked since that loglet was
+   * provisioned.
+   */
   readonly unchecked: readonly ServerId[];
   /** Servers whose disk was replaced before any reconfiguration had checked it. */
   readonly replaced: readonly ServerId[];
@@ -28,18 +31,21 @@ interface HiddenSiblingInput extends Witnesses {
 }
 
 /**
- * Finds the earliest loglet of the chain that may have been built on an outdated register (protocol §5, hidden siblings).
+ * Finds the earliest loglet of the chain that may have been built on an outdated register (protocol §5,
+ * hidden siblings).
  *
- * Example: the log moves from A (s1, s2, s3) to B (s4, s5, s6) while s1 and s2 are down. Then s3 to s6 fail, an old register that ends
- * with A is restored, and the log moves to C (s1, s2, s7). Nothing on s1, s2 or s7 mentions B, so the chain A, C looks complete.
+ * Example: the log moves from A (s1, s2, s3) to B (s4, s5, s6) while s1 and s2 are down. Then s3 to s6 fail,
+ * an old register that ends with A is restored, and the log moves to C (s1, s2, s7). Nothing on s1, s2 or s7
+ * mentions B, so the chain A, C looks complete.
  *
- * A descriptor's `stores` lists only stores that held no sibling of that loglet or of its ancestors. C lists s1, s2 and s7. The servers that
- * no descriptor from C on lists, and that do not answer now, are enough for a nodeset, so B cannot be ruled out.
+ * A descriptor's `stores` lists only stores that held no sibling of that loglet or of its ancestors. C lists
+ * s1, s2 and s7. The servers that no descriptor from C on lists, and that do not answer now, are enough for a
+ * nodeset, so B cannot be ruled out.
  */
 export function findHiddenSibling(input: HiddenSiblingInput): SiblingSearch {
   const { path } = input;
-  // Skip the loglets after the last known descriptor. They have no reachable server, so the end of the chain is already
-  // in doubt.
+  // Skip the loglets after the last known descriptor. They have no reachable server, so the end of the chain
+  // is already in doubt.
   const newest = path.findLastIndex(({ descriptor }) => descriptor !== undefined);
   let described = path[newest]?.descriptor;
   if (described === undefined || newest === 0) return { reliesOnRepository: false };
@@ -80,7 +86,10 @@ const ANY_NODESET: readonly SuccessorRule[] = [
   { durability: { kind: 'all' }, minNodesetSize: 1, minZones: 0 },
 ];
 
-/** A shortcut for long chains. A server with one disk, which answers or was just checked, is clean for every link. */
+/**
+ * A shortcut for long chains. A server with one disk, which answers or was just checked, is clean for every
+ * link.
+ */
 function mayRaiseDoubt(
   server: ObservedServer,
   newest: number,
@@ -94,7 +103,10 @@ function mayRaiseDoubt(
   return only?.[1].lastChecked !== newest;
 }
 
-/** A recovery that kept a loglet has overruled its siblings, with a proof or with the operator's consent. That decision is final. */
+/**
+ * A recovery that kept a loglet has overruled its siblings, with a proof or with the operator's consent. That
+ * decision is final.
+ */
 function wasChosenByRecovery({ leastGeneration: own }: LogletInfo, newest: LogletInfo | undefined): boolean {
   return (
     own !== undefined && newest?.generation !== undefined && compareGenerations(newest.generation, own) > 0
@@ -113,8 +125,8 @@ interface Link {
 }
 
 /**
- * Two path indexes for a store: the first loglet that names the store, and the last loglet whose descriptor lists it as
- * checked (-1 if none does).
+ * Two path indexes for a store: the first loglet that names the store, and the last loglet whose descriptor
+ * lists it as checked (-1 if none does).
  */
 interface StoreHistory {
   readonly firstNamed: number;
@@ -124,8 +136,9 @@ interface StoreHistory {
 type StoreHistories = ReadonlyMap<ServerId, ReadonlyMap<StoreId, StoreHistory>>;
 
 /**
- * The part that a server could have had in a sibling's nodeset. A `possible member` counts toward that nodeset, but
- * raises no doubt by itself: an operator has retired it, or it answers with the disk that it had at the time.
+ * The part that a server could have had in a sibling's nodeset. A `possible member` counts toward that
+ * nodeset, but raises no doubt by itself: an operator has retired it, or it answers with the disk that it had
+ * at the time.
  */
 type Role = 'ruled out' | 'possible member' | 'unchecked' | 'replaced';
 
@@ -162,7 +175,8 @@ function roleInLink(
   const checked = [...stores].flatMap(([store, { lastChecked }]) => (lastChecked >= index ? store : []));
   if (answering === undefined && checked.length === 0)
     return isRetiredIn(input.retired) ? 'possible member' : 'unchecked';
-  // If the chain names no earlier disk, the server may have been added later. The plan states that as an assumption.
+  // If the chain names no earlier disk, the server may have been added later. The plan states that as an
+  // assumption.
   const older = [...stores].flatMap(([store, { firstNamed }]) => (firstNamed < index ? store : []));
   const diskBefore = older.at(-1) ?? checked[0] ?? answering;
   if (diskBefore === undefined || checked.includes(diskBefore)) return 'ruled out';
@@ -185,8 +199,9 @@ function isTrimmedPast({ serverId }: ObservedServer, { parent }: Link, { trims }
 }
 
 /**
- * Whether a trim deleted the loglet's descriptor, and with it the record of its rules and of the disks that were checked.
- * Every trimmed log would be unproven for want of that record, so the plan states an assumption instead.
+ * Whether a trim deleted the loglet's descriptor, and with it the record of its rules and of the disks that
+ * were checked. Every trimmed log would be unproven for want of that record, so the plan states an assumption
+ * instead.
  */
 function isTrimmed({ descriptor, start }: LogletInfo, { trims }: Witnesses): boolean {
   return descriptor === undefined && trims.some(({ trimPoint }) => trimPoint > start);
@@ -216,7 +231,9 @@ function storeHistories({ path, servers, retired }: HiddenSiblingInput): StoreHi
   return histories;
 }
 
-/** The loglets that succeed one loglet without a mark of installation, and that may still have led to entries. */
+/**
+ * The loglets that succeed one loglet without a mark of installation, and that may still have led to entries.
+ */
 interface Undecided {
   /** The responders that hold them. */
   readonly holders: Set<ServerId>;
@@ -225,8 +242,8 @@ interface Undecided {
 }
 
 /**
- * Finds loglets that have no mark of installation, keyed by their predecessor. Such a loglet may have been activated on
- * other members, or may have been extended without ever being activated.
+ * Finds loglets that have no mark of installation, keyed by their predecessor. Such a loglet may have been
+ * activated on other members, or may have been extended without ever being activated.
  */
 function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Undecided> {
   const found = new Map<LogletId, Undecided>();
@@ -242,8 +259,8 @@ function undecidedSiblings(witnesses: Witnesses): Map<LogletId, Undecided> {
 }
 
 /**
- * If snapshots are required, a sibling was written to the repository before its activation, and would be in the
- * evidence. A repository that lacks even the chain's own loglet is an older copy, and shows nothing.
+ * If snapshots are required, a sibling was written to the repository before its activation, and would be in
+ * the evidence. A repository that lacks even the chain's own loglet is an older copy, and shows nothing.
  */
 function isListedInRepository(
   child: LogletInfo,

@@ -18,7 +18,9 @@ export const holdingSchema = z.strictObject({
   acknowledged: positionSchema,
   to: positionSchema,
   servers: z.array(serverIdSchema),
-  /** Set if each server holds only one stripe. `start` is the loglet's first position, which is in stripe 0. */
+  /**
+   * Set if each server holds only one stripe. `start` is the loglet's first position, which is in stripe 0.
+   */
   stripes: z.strictObject({ count: z.number().int().min(2), start: positionSchema }).exactOptional(),
   /** In milliseconds, by the clock of the client that created the loglet. */
   createdAt: z.number().exactOptional(),
@@ -35,9 +37,9 @@ export const sideSchema = z.strictObject({
 type Side = Frozen<z.infer<typeof sideSchema>>;
 
 /**
- * An entry was certainly acknowledged if a store knows that it was committed, or if a commit quorum stored it before
- * any repair (protocol §4). Later entries may have been acknowledged. `next` is the start of the loglet's successor.
- * Entries that copies hold from there on were never part of any log.
+ * An entry was certainly acknowledged if a store knows that it was committed, or if a commit quorum stored it
+ * before any repair (protocol §4). Later entries may have been acknowledged. `next` is the start of the
+ * loglet's successor. Entries that copies hold from there on were never part of any log.
  */
 function toHolding(info: LogletInfo, next?: Position): Holding {
   const { logletId, index, start, durability, nodeset, descriptor, close } = info;
@@ -78,8 +80,8 @@ function stripesIn({ nodeset, start }: LogletInfo): Pick<Holding, 'stripes'> {
 }
 
 /**
- * Lists the holdings of loglets that are all on one side of a fork, or in no fork. Each loglet ends where its successor
- * starts.
+ * Lists the holdings of loglets that are all on one side of a fork, or in no fork. Each loglet ends where its
+ * successor starts.
  */
 export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
   const children = grouped(loglets, ({ predecessor }) => predecessor);
@@ -97,9 +99,9 @@ export function listHoldings(loglets: readonly LogletInfo[]): Holding[] {
 }
 
 /**
- * Returns the given-up entries that returning servers still hold: those at or above the position of an accepted loss.
- * The log continued without them. Most were acknowledged, but a copy that has since been closed no longer shows how
- * many.
+ * Returns the given-up entries that returning servers still hold: those at or above the position of an
+ * accepted loss. The log continued without them. Most were acknowledged, but a copy that has since been
+ * closed no longer shows how many.
  */
 export function givenUpIn(info: LogletInfo): Holding | undefined {
   const { segment, close } = info;
@@ -139,7 +141,9 @@ export function listSides({ path, forks, decided, otherSides }: Branching): Side
   ];
 }
 
-/** Returns the acknowledged entries that a recovery left out of the chain and that no operator has dismissed. */
+/**
+ * Returns the acknowledged entries that a recovery left out of the chain and that no operator has dismissed.
+ */
 export function lostBeside(
   { path, otherSides, abandoned }: Branching,
   register: Pick<Chain, 'dismissed'> | undefined,
@@ -154,8 +158,8 @@ export function lostBeside(
 }
 
 /**
- * Each side of a fork ended the last common loglet at its own position. Returns that loglet's entries from the lowest
- * of those ends to this side's end. They belong only to a side that included them.
+ * Each side of a fork ended the last common loglet at its own position. Returns that loglet's entries from
+ * the lowest of those ends to this side's end. They belong only to a side that included them.
  */
 function ownEndOf(first: LogletInfo, ties: readonly LogletInfo[], path: readonly LogletInfo[]): Holding[] {
   const from = lowest(

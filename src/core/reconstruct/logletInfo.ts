@@ -33,8 +33,8 @@ export interface LogletInfo {
   /** The archive in which a restore put its entries, according to the latest chain that names one. */
   readonly archive?: ArchiveRef;
   /**
-   * The positions that an operator gave up, merged from all chains. A position that a server still holds is not
-   * missing.
+   * The positions that an operator gave up, merged from all chains. A position that a server still holds is
+   * not missing.
    */
   readonly lost?: readonly Span[];
   /** The stores with later copies, according to the latest chain that lists the loglet. */
@@ -42,7 +42,10 @@ export interface LogletInfo {
   readonly copies: readonly Copy[];
   readonly close?: CloseRecord;
   readonly installed: readonly InstallEvidence[];
-  /** The greatest generation whose chain is known to contain the loglet, or its own generation if no chain does. */
+  /**
+   * The greatest generation whose chain is known to contain the loglet, or its own generation if no chain
+   * does.
+   */
   readonly generation?: Generation;
   /** The first version of `generation` that is known to contain the loglet. */
   readonly generationFrom?: number;
@@ -65,7 +68,8 @@ export interface MergedLoglets {
   readonly disagreements: readonly Disagreement[];
   readonly rejected: readonly RejectedEvidence[];
   /**
-   * Loglets whose copies disagree with no way to tell which is right. They exist, but nothing else is known about them.
+   * Loglets whose copies disagree with no way to tell which is right. They exist, but nothing else is known
+   * about them.
    */
   readonly undecidable: readonly LogletId[];
 }
@@ -93,7 +97,9 @@ export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvid
     if (known.index !== claim.index || known.start !== claim.start) {
       disagreements.push({
         logletId: claim.logletId,
-        message: `${by} says that ${claim.logletId} is segment ${claim.index} from ${claim.start}, but other sources say segment ${known.index} from ${known.start}.`,
+        message:
+          `${by} says that ${claim.logletId} is segment ${claim.index} from ${claim.start}, ` +
+          `but other sources say segment ${known.index} from ${known.start}.`,
       });
     }
     return known;
@@ -101,8 +107,8 @@ export function mergeLoglets(copies: readonly Copy[], chains: readonly ChainEvid
   for (const copy of sound.copies) addCopy(draft, copy);
   let previous: Descriptor | undefined;
   for (const { state } of sound.copies) {
-    // The copies of a loglet are adjacent and usually share their descriptor. Reading it again adds no evidence, except
-    // that a disagreement is reported for each copy.
+    // The copies of a loglet are adjacent and usually share their descriptor. Reading it again adds no
+    // evidence, except that a disagreement is reported for each copy.
     if (state.descriptor !== previous || disagreements.length > 0) addLineage(draft, state.descriptor);
     previous = state.descriptor;
   }
@@ -126,8 +132,8 @@ function addCopy(draft: GetDraft, copy: Copy): void {
   const predecessor = descriptor.lineage[0]?.logletId;
   if (predecessor !== undefined) info.predecessor = predecessor;
   if (state.activatedAt !== undefined) info.installed.push({ kind: 'activated', by: copy.serverId });
-  // A restore point's entries are written before the log exists, so a partial copy does not prove installation
-  // (protocol §10).
+  // A restore point's entries are written before the log exists, so a partial copy does not prove
+  // installation (protocol §10).
   const leastTail = descriptor.restored?.end ?? descriptor.start + 1n;
   if (state.localTail > descriptor.start && state.localTail >= leastTail)
     info.installed.push({ kind: 'entries', by: copy.serverId });
@@ -138,9 +144,10 @@ function addCopy(draft: GetDraft, copy: Copy): void {
 }
 
 /**
- * The client that provisioned a descriptor had read a chain with the whole lineage from the register. The descriptor
- * therefore proves that those loglets were installed, whether or not it is marked itself. Without this rule, a middle
- * segment that was installed but never activated would be dropped together with its acknowledged successors.
+ * The client that provisioned a descriptor had read a chain with the whole lineage from the register. The
+ * descriptor therefore proves that those loglets were installed, whether or not it is marked itself. Without
+ * this rule, a middle segment that was installed but never activated would be dropped together with its
+ * acknowledged successors.
  */
 function addLineage(draft: GetDraft, descriptor: Descriptor): void {
   const source = `the lineage of ${descriptor.logletId}`;
@@ -231,8 +238,9 @@ function addOnce(list: InstallEvidence[], one: InstallEvidence): void {
 }
 
 /**
- * All copies of a loglet must carry the same descriptor. If they differ, the descriptor that a chain or another
- * descriptor's lineage confirms is used, and the others are reported. If none is confirmed, none is used.
+ * All copies of a loglet must carry the same descriptor. If they differ, the descriptor that a chain or
+ * another descriptor's lineage confirms is used, and the others are reported. If none is confirmed, none is
+ * used.
  */
 function soundCopies(copies: readonly Copy[], chains: readonly ChainEvidence[]) {
   const byLoglet = grouped(copies, (copy) => copy.state.descriptor.logletId);
@@ -287,9 +295,9 @@ function isConfirmed(
 }
 
 /**
- * Returns the rules for a loglet's successor, from its descriptor or from a chain that ends with it. The latest such
- * chain determines the required repository, because a recovery can, with consent, release a log from a repository that
- * is permanently lost.
+ * Returns the rules for a loglet's successor, from its descriptor or from a chain that ends with it. The
+ * latest such chain determines the required repository, because a recovery can, with consent, release a log
+ * from a repository that is permanently lost.
  */
 export function successorTerms(info: LogletInfo, chains: readonly ChainEvidence[]) {
   const { descriptor } = info;

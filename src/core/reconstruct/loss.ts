@@ -16,11 +16,14 @@ export interface Loss {
   /** Positions that no server holds, and that no returning server could supply. */
   readonly lost: readonly Interval[];
   /**
-   * Positions that no responder holds, or that lie beyond a contradicted end. An interval is open-ended if no responder
-   * knows its end.
+   * Positions that no responder holds, or that lie beyond a contradicted end. An interval is open-ended if no
+   * responder knows its end.
    */
   readonly possiblyLost: readonly Interval[];
-  /** Positions that are stored and may have been acknowledged. They are kept, and repair completes their copies. */
+  /**
+   * Positions that are stored and may have been acknowledged. They are kept, and repair completes their
+   * copies.
+   */
   readonly unknownOutcomeResolved: readonly Interval[];
   readonly safe: readonly Interval[];
 }
@@ -62,8 +65,8 @@ export function computeLoss(input: LossInput): Loss {
 }
 
 /**
- * Entries are stored up to the tail T. They are known to be acknowledged up to the committed bound P, or up to a
- * store's `knownCommitted` if that is higher. The outcome of the entries in between is unknown.
+ * Entries are stored up to the tail T. They are known to be acknowledged up to the committed bound P, or up
+ * to a store's `knownCommitted` if that is higher. The outcome of the entries in between is unknown.
  */
 function unknownOutcome({ tip, last }: EndOfChain): Interval[] {
   if (last.state !== 'sealed') return [];
@@ -77,8 +80,8 @@ function isLost(gap: MissingInterval): boolean {
 }
 
 /**
- * Returns the first position from which a loglet outside this chain may hold acknowledged entries. Such a loglet is
- * either unseen or on the other side of a fork.
+ * Returns the first position from which a loglet outside this chain may hold acknowledged entries. Such a
+ * loglet is either unseen or on the other side of a fork.
  */
 function firstDoubt({ end, trim, forks, hiddenSibling, beyondEnd }: LossInput): Position | undefined {
   if (end === undefined) return trim.trimPoint;
@@ -87,8 +90,8 @@ function firstDoubt({ end, trim, forks, hiddenSibling, beyondEnd }: LossInput): 
   if (hiddenSibling !== undefined) doubts.push(largest(hiddenSibling.of.start, trim.trimPoint));
   if (beyondEnd.firstMissing !== undefined) doubts.push(beyondEnd.firstMissing);
   if (last.state === 'unsealable') doubts.push(last.tailAcceptingLoss);
-  // The responders can commit but may not know every entry, because the commit quorums of this policy need not
-  // intersect.
+  // The responders can commit but may not know every entry, because the commit quorums of this policy need
+  // not intersect.
   if (last.state === 'active' && !respondersSeal(end.tip)) doubts.push(highestTail(end));
   if (proof.kind === 'none') {
     doubts.push(...proof.undecided.map((candidate) => candidate.start));
@@ -104,15 +107,18 @@ function highestTail({ tip }: EndOfChain): Position {
 }
 
 /**
- * An unseen successor may start below the tail that the survivors show, but not below the position known to be
- * committed.
+ * An unseen successor may start below the tail that the survivors show, but not below the position known to
+ * be committed.
  */
 function knownCommitted({ tip }: EndOfChain): Position {
   const known = tip.copies.map((copy) => copy.state.knownCommitted);
   return known.reduce((most, one) => (one > most ? one : most), tip.start);
 }
 
-/** Returns the positions that can still be read, from the trim point to the end of the chain or to the first doubt. */
+/**
+ * Returns the positions that can still be read, from the trim point to the end of the chain or to the first
+ * doubt.
+ */
 function safeParts({ segments, trim: { trimPoint } }: LossInput, doubt: Position | undefined): Interval[] {
   const safe: Interval[] = [];
   for (const segment of segments) {
@@ -131,9 +137,9 @@ function safeParts({ segments, trim: { trimPoint } }: LossInput, doubt: Position
 }
 
 /**
- * Returns the position at which the log continues after an accepted loss. It is never below a reported trim point:
- * trimmed positions were once acknowledged, and new entries appended there would count as trimmed at once. Nor is it
- * below the entries in the repository.
+ * Returns the position at which the log continues after an accepted loss. It is never below a reported trim
+ * point: trimmed positions were once acknowledged, and new entries appended there would count as trimmed at
+ * once. Nor is it below the entries in the repository.
  */
 export function lossFrom(
   { last }: EndOfChain,
@@ -146,9 +152,9 @@ export function lossFrom(
 }
 
 /**
- * Finds the loss that an operator accepted when the loglet was ended. If no chain has survived, a close record still
- * shows it, although not which servers were cut off. The rebuilt chain needs the record, because such a server may return
- * with entries beyond the end.
+ * Finds the loss that an operator accepted when the loglet was ended. If no chain has survived, a close
+ * record still shows it, although not which servers were cut off. The rebuilt chain needs the record, because
+ * such a server may return with entries beyond the end.
  */
 export function findAcceptedLoss(
   { segment, copies }: LogletInfo,

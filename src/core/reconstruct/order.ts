@@ -6,8 +6,8 @@ import type { LogId } from '../ids.ts';
 import type { LogletState, LogTrim } from '../logletState.ts';
 
 /**
- * Sorts the evidence into a canonical order, so that the same plan has the same bytes however the replies arrived. The
- * sort runs once for all logs, of which there may be thousands.
+ * Sorts the evidence into a canonical order, so that the same plan has the same bytes however the replies
+ * arrived. The sort runs once for all logs, of which there may be thousands.
  */
 export const inOrder = once(
   (observation: Observation): Observation => ({
@@ -55,7 +55,9 @@ const serverInOrder = once((server: ObservedServer): ObservedServer => {
   return { ...server, answer: { ...answer, loglets } };
 });
 
-/** Orders chains oldest first, so that later information about a segment (its end, its loss) takes precedence. */
+/**
+ * Orders chains oldest first, so that later information about a segment (its end, its loss) takes precedence.
+ */
 function compareEvidence(a: ChainEvidence, b: ChainEvidence): number {
   return (
     compareMoments(a.chain, b.chain) ||

@@ -6,7 +6,9 @@ import { type Holding, heldBeyond } from './holdings.ts';
 import type { LogletInfo } from './logletInfo.ts';
 import type { TrimFinding } from './trim.ts';
 
-/** A later recovery or an accepted loss fixed this boundary, and reported the cost. That decision is final. */
+/**
+ * A later recovery or an accepted loss fixed this boundary, and reported the cost. That decision is final.
+ */
 export function isDecidedLater(info: LogletInfo, next: LogletInfo | undefined): boolean {
   if (info.segment?.loss !== undefined) return true;
   const [own, later] = [info.descriptor?.generation, next?.descriptor?.generation];
@@ -25,7 +27,9 @@ export function isTrimmedUpTo(next: LogletInfo | undefined, trim: TrimFinding): 
   return next !== undefined && trim.confirmed > 0n && next.start <= trim.confirmed;
 }
 
-/** Lists the entries that stores hold beyond the ends of trimmed segments. The log has reused their positions. */
+/**
+ * Lists the entries that stores hold beyond the ends of trimmed segments. The log has reused their positions.
+ */
 export function findTrimmedOverruns(path: readonly LogletInfo[], trim: TrimFinding): Holding[] {
   return path.flatMap((info, index) => {
     const next = path[index + 1];
@@ -35,8 +39,8 @@ export function findTrimmedOverruns(path: readonly LogletInfo[], trim: TrimFindi
 }
 
 /**
- * Reports whether the other side of a fork closed this copy at its own boundary, and raised `knownCommitted` to it. The
- * boundaries of both sides lie above everything that was acknowledged before the fork.
+ * Reports whether the other side of a fork closed this copy at its own boundary, and raised `knownCommitted`
+ * to it. The boundaries of both sides lie above everything that was acknowledged before the fork.
  */
 function isOfOtherSide({ close, knownCommitted }: LogletState, next: LogletInfo | undefined): boolean {
   return next !== undefined && close?.successor.logletId !== next.logletId && close?.end === knownCommitted;

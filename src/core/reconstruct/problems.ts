@@ -14,7 +14,10 @@ import type { TrimFinding } from './trim.ts';
 
 export type Verdict = 'proven' | 'unproven' | 'contradiction';
 
-/** A problem that prevents a log from being proven. `weighs` is its severity: a contradiction forbids every change. */
+/**
+ * A problem that prevents a log from being proven. `weighs` is its severity: a contradiction forbids every
+ * change.
+ */
 export interface LogProblem {
   readonly kind: ProblemKind;
   readonly weighs: 'contradiction' | 'unproven';
@@ -81,15 +84,17 @@ function forkProblems({ branching, path }: ProblemInput): LogProblem[] {
       (sides): LogProblem => ({
         kind: 'side chosen',
         weighs: 'unproven',
-        message: `${forkText(sides)} The operator chose the side of ${sides.find((info) => path.includes(info))?.logletId}.`,
+        message:
+          `${forkText(sides)} The operator chose the side of ` +
+          `${sides.find((info) => path.includes(info))?.logletId}.`,
       }),
     ),
   ];
 }
 
 /**
- * Every proof assumes a single register that was never rolled back. The logs share a MetaStore, so a fork in one log
- * puts all logs in doubt.
+ * Every proof assumes a single register that was never rolled back. The logs share a MetaStore, so a fork in
+ * one log puts all logs in doubt.
  */
 function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: ProblemInput): LogProblem[] {
   const hosts = forked.length === 0 || forked.includes(logId) ? [] : hostsOfOtherSide(witnesses);
@@ -98,7 +103,10 @@ function hiddenForkProblems({ logId, forked, witnesses, hiddenSibling }: Problem
     {
       kind: 'fork may be hidden',
       weighs: 'unproven',
-      message: `${capital(logsText(forked))} forked, so this log may have forked too. Its other side could be on ${listed(hosts.map(({ server }) => server.serverId))}. Entries that were acknowledged there would be left out.`,
+      message:
+        `${capital(logsText(forked))} forked, so this log may have forked too. ` +
+        `Its other side could be on ${listed(hosts.map(({ server }) => server.serverId))}. ` +
+        'Entries that were acknowledged there would be left out.',
       wouldSettle: hosts.flatMap(({ server, why }) =>
         why === 'silent' || why === 'other cluster' ? [[server.serverId]] : [],
       ),
@@ -117,7 +125,11 @@ function hiddenSiblingProblem({ of, unchecked, replaced }: HiddenSibling): LogPr
   return {
     kind: 'fork may be hidden',
     weighs: 'unproven',
-    message: `Nothing shows that ${places.join(', and ')} ${count === 1 ? 'was' : 'were'} reachable when segment ${of.index} was created, or at any reconfiguration since. If that segment was built on an older copy of the MetaStore, another segment ${of.index} may exist there, with acknowledged entries that this chain lacks.`,
+    message:
+      `Nothing shows that ${places.join(', and ')} ${count === 1 ? 'was' : 'were'} ` +
+      `reachable when segment ${of.index} was created, or at any reconfiguration since. ` +
+      'If that segment was built on an older copy of the MetaStore, ' +
+      `another segment ${of.index} may exist there, with acknowledged entries that this chain lacks.`,
     wouldSettle: unchecked.map((server) => [server]),
   };
 }
@@ -125,7 +137,10 @@ function hiddenSiblingProblem({ of, unchecked, replaced }: HiddenSibling): LogPr
 function forkText(sides: readonly LogletInfo[]): string {
   const [first] = sides;
   const ids = sides.map((info) => info.logletId).join(' and ');
-  return `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. Two control planes were running.`;
+  return (
+    `Segment ${first?.index} was installed ${sides.length} times in generation ${describe(first)}: ${ids}. ` +
+    'Two control planes were running.'
+  );
 }
 
 function describe(info: LogletInfo | undefined): string {
@@ -141,7 +156,9 @@ function disagreementProblems({ merged, path }: ProblemInput): LogProblem[] {
     (id): LogProblem => ({
       kind: 'descriptors differ',
       weighs: 'unproven',
-      message: `Servers hold different descriptors of ${id}, and there is no evidence of which one is right. None of them is used.`,
+      message:
+        `Servers hold different descriptors of ${id}, and there is no evidence of which one is right. ` +
+        'None of them is used.',
     }),
   );
   return [...differing, ...unused];
@@ -197,15 +214,17 @@ function committedBeyond(
       weighs: 'contradiction',
       message:
         gap === undefined
-          ? `${listed(beyond.map((copy) => copy.serverId))} ${beyond.length === 1 ? 'knows' : 'know'} of acknowledged entries up to ${highest} in segment ${info.index}, which ends at ${boundary}. Positions ${boundary} to ${highest} are lost.`
+          ? `${listed(beyond.map((copy) => copy.serverId))} ${beyond.length === 1 ? 'knows' : 'know'} of ` +
+            `acknowledged entries up to ${highest} in segment ${info.index}, which ends at ${boundary}. ` +
+            `Positions ${boundary} to ${highest} are lost.`
           : contradictionText(gap, `segment ${info.index}`),
     },
   ];
 }
 
 /**
- * A close record that names a different successor is not a boundary problem. That successor is part of a fork, or
- * abandoned.
+ * A close record that names a different successor is not a boundary problem. That successor is part of a
+ * fork, or abandoned.
  */
 function closeAgainst(info: LogletInfo, next: LogletInfo | undefined): LogProblem[] {
   const differing = info.copies.find(
@@ -216,15 +235,17 @@ function closeAgainst(info: LogletInfo, next: LogletInfo | undefined): LogProble
     {
       kind: 'close record against boundary',
       weighs: 'contradiction',
-      message: `Segment ${info.index} was closed at ${differing.state.close?.end} on ${differing.serverId}, but its successor ${next.logletId} starts at ${next.start}.`,
+      message:
+        `Segment ${info.index} was closed at ${differing.state.close?.end} on ${differing.serverId}, ` +
+        `but its successor ${next.logletId} starts at ${next.start}.`,
     },
   ];
 }
 
 /**
- * Only acknowledged entries are trimmed, and all of them lie below the tail T. Requiring the trim point to be below the
- * committed bound P would be too strict, because stores learn late what is committed. A loglet that accepts appends is
- * not checked, because its tail and its trims were read at different moments.
+ * Only acknowledged entries are trimmed, and all of them lie below the tail T. Requiring the trim point to be
+ * below the committed bound P would be too strict, because stores learn late what is committed. A loglet that
+ * accepts appends is not checked, because its tail and its trims were read at different moments.
  */
 function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   if (end?.last.state !== 'sealed' || trim.claimed <= end.last.tail) return [];
@@ -241,7 +262,9 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
       {
         kind: 'trim beyond the tail',
         weighs: 'unproven',
-        message: `${message}. An earlier recovery decided this, and left out the segment that contained the trim point.`,
+        message:
+          `${message}. An earlier recovery decided this, ` +
+          'and left out the segment that contained the trim point.',
       },
     ];
   if (proof.kind === 'none')
@@ -264,7 +287,9 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
     {
       kind: 'trim beyond the tail',
       weighs: 'unproven',
-      message: `${message}, and nothing follows it. If the trim point is right, entries are lost, and the log continues at ${to}. If it is wrong, leave its source out of the evidence.`,
+      message:
+        `${message}, and nothing follows it. If the trim point is right, entries are lost, ` +
+        `and the log continues at ${to}. If it is wrong, leave its source out of the evidence.`,
     },
   ];
 }
@@ -287,7 +312,9 @@ function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
     {
       kind: 'segments unknown',
       weighs: 'unproven',
-      message: `There is no evidence of the segments before segment ${below.index}, which starts at ${below.start}.`,
+      message:
+        `There is no evidence of the segments before segment ${below.index}, ` +
+        `which starts at ${below.start}.`,
     },
   ];
 }
@@ -303,7 +330,9 @@ function successorProblems({ tip, proof }: EndOfChain, witnesses: Witnesses): Lo
   const problems: LogProblem[] = proof.undecided.map((candidate) => ({
     kind: 'successor undecided',
     weighs: 'unproven',
-    message: `${candidate.logletId} was provisioned after segment ${tip.index}. Only unreachable servers know whether it ever accepted entries.`,
+    message:
+      `${candidate.logletId} was provisioned after segment ${tip.index}. ` +
+      'Only unreachable servers know whether it ever accepted entries.',
     wouldSettle: setsThatWouldDecide(candidate),
   }));
   problems.push(
@@ -312,7 +341,9 @@ function successorProblems({ tip, proof }: EndOfChain, witnesses: Witnesses): Lo
   if (proof.nonWitnesses.length === 0) return problems;
   const successor = mayExist(`segment ${tip.index}`, proof.nonWitnesses);
   if (!mayBeTrimmedPast(tip, witnesses)) return [...problems, successor];
-  const message = `${successor.message} The log was trimmed beyond the entries that this segment is known to have committed, so the other servers may have deleted the loglets in between.`;
+  const message =
+    `${successor.message} The log was trimmed beyond the entries that this segment is known to have ` +
+    'committed, so the other servers may have deleted the loglets in between.';
   return [...problems, { ...successor, message }];
 }
 
@@ -344,7 +375,10 @@ function sealProblems({ tip, last }: EndOfChain): LogProblem[] {
     {
       kind: 'not sealable',
       weighs: 'unproven',
-      message: `Segment ${tip.index} cannot be sealed, because unreachable servers may hold the only copies of acknowledged entries. The entries below ${last.tailAcceptingLoss} on the reachable servers are kept. Nothing is known about later positions.`,
+      message:
+        `Segment ${tip.index} cannot be sealed, because unreachable servers may hold the only ` +
+        `copies of acknowledged entries. The entries below ${last.tailAcceptingLoss} on the ` +
+        'reachable servers are kept. Nothing is known about later positions.',
       wouldSettle: last.wouldSettle,
     },
   ];

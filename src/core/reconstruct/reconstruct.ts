@@ -30,9 +30,9 @@ export interface Reconstruction {
   readonly end?: EndOfChain;
   readonly branching: Branching;
   /**
-   * True if the servers alone would still show a fork, because only a register or the operator decided it. The last
-   * loglet then needs a successor of the new generation, so that the next recovery reaches the same chain without that
-   * register.
+   * True if the servers alone would still show a fork, because only a register or the operator decided it.
+   * The last loglet then needs a successor of the new generation, so that the next recovery reaches the same
+   * chain without that register.
    */
   readonly isForkedOnServers: boolean;
   readonly blindSpots: BlindSpots;
@@ -53,15 +53,18 @@ export interface Reconstruction {
 /** What a recovery knows beyond the evidence of one log. */
 interface Recovery {
   /**
-   * Set once the recovery has fenced the servers: the greatest generation before the fence. The recovery must not
-   * mistake its own generation for that of an earlier recovery.
+   * Set once the recovery has fenced the servers: the greatest generation before the fence. The recovery must
+   * not mistake its own generation for that of an earlier recovery.
    */
   readonly stood?: Generation | undefined;
   /** The logs of this cluster that have forked. */
   readonly forked?: readonly LogId[];
 }
 
-/** Runs steps 1 to 5 of the protocol's §5 for one log. It is pure: the same observation gives an identical result. */
+/**
+ * Runs steps 1 to 5 of the protocol's §5 for one log. It is pure: the same observation gives an identical
+ * result.
+ */
 export function reconstructLog(
   observed: Observation,
   logId: LogId,
@@ -219,15 +222,16 @@ interface ChainInput {
 }
 
 /**
- * Builds the chain as the register will hold it. The last segment is open, and is closed when the chain is extended. If
- * the operator accepts loss, the last segment records the position from which entries may be missing.
+ * Builds the chain as the register will hold it. The last segment is open, and is closed when the chain is
+ * extended. If the operator accepts loss, the last segment records the position from which entries may be
+ * missing.
  */
 function buildChain(input: ChainInput): Reconstruction['chain'] {
   const { observation, logId, end, trim, retired, chains, consent } = input;
   const { trimPoint } = trim;
   const unnamed = end.tip.durability === undefined;
-  // If only a close record names the last loglet and its servers are gone, the log continues from its predecessor's
-  // end.
+  // If only a close record names the last loglet and its servers are gone, the log continues from its
+  // predecessor's end.
   const path = unnamed ? input.path.slice(0, -1) : input.path;
   const tip = path.at(-1);
   const terms = tip && (successorTerms(tip, chains) ?? fallbackTerms(tip));
@@ -265,8 +269,8 @@ function buildChain(input: ChainInput): Reconstruction['chain'] {
 }
 
 /**
- * Used when no evidence says which successors the last loglet allowed. The safe choice is the same policy on the same
- * number of servers.
+ * Used when no evidence says which successors the last loglet allowed. The safe choice is the same policy on
+ * the same number of servers.
  */
 function fallbackTerms(tip: LogletInfo): Pick<Chain, 'nextRules' | 'snapshots'> | undefined {
   if (tip.durability === undefined) return undefined;
@@ -289,14 +293,16 @@ function segmentFrom(info: LogletInfo, end: Position | undefined): Segment {
   return Object.assign(base, fields, archiveIn(info, end));
 }
 
-/** A lineage does not record the kind. Without a chain that lists the loglet, only separate stripes show it. */
+/**
+ * A lineage does not record the kind. Without a chain that lists the loglet, only separate stripes show it.
+ */
 function kindIn({ segment, nodeset }: LogletInfo): LogletKind {
   return (segment && knownKind(segment)) ?? (separateStripes(nodeset) === undefined ? 'native' : 'striped');
 }
 
 /**
- * Archived entries outlive the register that listed them. The archive is kept only if the segment has an end and the
- * archive lies within the segment.
+ * Archived entries outlive the register that listed them. The archive is kept only if the segment has an end
+ * and the archive lies within the segment.
  */
 function archiveIn({ archive, start }: LogletInfo, end: Position | undefined): Partial<Segment> {
   if (archive === undefined || end === undefined) return {};
@@ -305,8 +311,8 @@ function archiveIn({ archive, start }: LogletInfo, end: Position | undefined): P
 }
 
 /**
- * A segment must still be in a snapshot before its activation, even if the register that recorded this requirement is
- * lost.
+ * A segment must still be in a snapshot before its activation, even if the register that recorded this
+ * requirement is lost.
  */
 function inheritDuty(
   predecessor: LogletInfo | undefined,
@@ -322,13 +328,14 @@ function sequencerIn(info: LogletInfo): Pick<Segment, 'sequencer'> {
 }
 
 /**
- * Records the accepted loss. The unreachable members of the nodeset could still acknowledge entries by themselves, so
- * the record includes the operator's statement that they are cut off.
+ * Records the accepted loss. The unreachable members of the nodeset could still acknowledge entries by
+ * themselves, so the record includes the operator's statement that they are cut off.
  */
 function withLoss(segment: Segment, { end, trim: { claimed, trimPoint }, beyondEnd }: ChainInput): Segment {
   const from = lossFrom(end, claimed, beyondEnd);
   if (from === undefined) {
-    // A loss that was accepted earlier still applies, but servers that have returned since may report a trim beyond it.
+    // A loss that was accepted earlier still applies, but servers that have returned since may report a trim
+    // beyond it.
     const { loss } = segment;
     return loss && loss.from < trimPoint ? { ...segment, loss: { ...loss, from: trimPoint } } : segment;
   }
@@ -338,9 +345,9 @@ function withLoss(segment: Segment, { end, trim: { claimed, trimPoint }, beyondE
 }
 
 /**
- * Later copies outlive the register that listed them, because each one records that it is a later copy and where it
- * ends. A copy on an unreachable server is assumed to be where a chain last listed it. Later copies are not evidence of
- * which entries were acknowledged.
+ * Later copies outlive the register that listed them, because each one records that it is a later copy and
+ * where it ends. A copy on an unreachable server is assumed to be where a chain last listed it. Later copies
+ * are not evidence of which entries were acknowledged.
  */
 function laterCopiesIn(
   info: LogletInfo,
@@ -362,7 +369,8 @@ function laterCopiesIn(
 }
 
 /**
- * Counts the servers that could hold copies, now or after they return. A server whose stores are all retired cannot.
+ * Counts the servers that could hold copies, now or after they return. A server whose stores are all retired
+ * cannot.
  */
 function serversInService(
   servers: readonly ObservedServer[],

@@ -22,12 +22,17 @@ export interface SegmentVerdict {
   readonly responders: readonly ServerId[];
   /** True if there are fewer complete copies than `copiesWanted`. */
   readonly underReplicated: boolean;
-  /** The size of the nodeset (of one stripe, if each has its own), capped at the servers that could hold it. */
+  /**
+   * The size of the nodeset (of one stripe, if each has its own), capped at the servers that could hold it.
+   */
   readonly copiesWanted: number;
   readonly evidence: readonly InstallEvidence[];
   /** Positions from the trim point to the segment's end that no responder can return. */
   readonly missing: readonly MissingInterval[];
-  /** Positions in the same range that no responder has, and that only a snapshot or a cache reports as trimmed. */
+  /**
+   * Positions in the same range that no responder has, and that only a snapshot or a cache reports as
+   * trimmed.
+   */
   readonly trimmed: readonly { readonly from: Position; readonly to: Position }[];
 }
 
@@ -35,7 +40,10 @@ export interface MissingInterval {
   readonly logletId: LogletId;
   readonly from: Position;
   readonly to: Position;
-  /** Unreachable servers of the nodeset, any of which may still have the entries. If empty, the loss is permanent. */
+  /**
+   * Unreachable servers of the nodeset, any of which may still have the entries. If empty, the loss is
+   * permanent.
+   */
   readonly wouldReturn: readonly ServerId[];
   /** No server that answered holds any of the segment. */
   readonly whole: boolean;
@@ -78,8 +86,8 @@ export function splitByStripe(info: LogletInfo): StripeInfo[] {
 }
 
 /**
- * A segment is as healthy as its worst stripe. A range counts as missing if one stripe lacks it, because a reader
- * cannot continue past that stripe's first position in it.
+ * A segment is as healthy as its worst stripe. A range counts as missing if one stripe lacks it, because a
+ * reader cannot continue past that stripe's first position in it.
  */
 export function judgeSegment(info: LogletInfo, bounds: Bounds, context: Context): SegmentVerdict {
   const stripes = splitByStripe(info).map((stripe, _, all) =>
@@ -178,7 +186,9 @@ function judgeStripe(
   };
 }
 
-/** Whether the loglet, or this stripe of it, owns any position of the span. If not, there is nothing to copy. */
+/**
+ * Whether the loglet, or this stripe of it, owns any position of the span. If not, there is nothing to copy.
+ */
 export function hasPositions({ start, stripe }: StripeInfo, span: Span): boolean {
   return span.from < span.to && ownPart(span, start, stripe).length > 0;
 }
@@ -188,16 +198,16 @@ function isAwaited({ nodeset }: LogletInfo, silent: readonly ServerId[]): boolea
 }
 
 /**
- * The number of copies that replace an ensemble, which replicated the segment by itself. It is the smallest nodeset that
- * the log allowed on LogServers.
+ * The number of copies that replace an ensemble, which replicated the segment by itself. It is the smallest
+ * nodeset that the log allowed on LogServers.
  */
 export function copiesOffEnsemble({ descriptor }: LogletInfo): number {
   return Math.max(1, ...logServerRules(descriptor?.nextRules ?? []).map((rule) => rule.minNodesetSize));
 }
 
 /**
- * Returns the first position of the span that a member holds, or that an unreachable member may hold. Returns the end
- * of the span if there is none.
+ * Returns the first position of the span that a member holds, or that an unreachable member may hold. Returns
+ * the end of the span if there is none.
  */
 export function firstPossible(
   span: { readonly from: Position; readonly to: Position },
@@ -241,9 +251,9 @@ function giving(info: LogletInfo): Copy[] {
 }
 
 /**
- * Lists the unreachable members that may still return with their data. A member that answered with a different store
- * has lost the data. A retired store is refused permanently, whatever its disk holds. If another cluster answers, the
- * address may be wrong, so the member counts as unreachable.
+ * Lists the unreachable members that may still return with their data. A member that answered with a
+ * different store has lost the data. A retired store is refused permanently, whatever its disk holds. If
+ * another cluster answers, the address may be wrong, so the member counts as unreachable.
  */
 function silentMembers(
   info: LogletInfo,
@@ -314,8 +324,8 @@ function intactRuns({ state }: Copy): Span[] {
 }
 
 /**
- * A store never serves entries at or above the end at which its copy was closed. This holds even if a recovery left out
- * that successor and ended the segment at a higher position.
+ * A store never serves entries at or above the end at which its copy was closed. This holds even if a
+ * recovery left out that successor and ended the segment at a higher position.
  */
 export function givenTail({ localTail, close }: LogletState): Position {
   return close !== undefined && close.end < localTail ? close.end : localTail;

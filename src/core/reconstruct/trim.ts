@@ -7,13 +7,15 @@ import { trimsIn } from './order.ts';
 import { firstPossible } from './segments.ts';
 
 export interface TrimFinding {
-  /** Where the rebuilt log begins. An unconfirmed claim never hides an entry that a store holds or may hold. */
+  /**
+   * Where the rebuilt log begins. An unconfirmed claim never hides an entry that a store holds or may hold.
+   */
   readonly trimPoint: Position;
   /** The trim point that stores and registers report. */
   readonly confirmed: Position;
   /**
-   * The largest trim point that any source claims, never below `trimPoint`. Entries below it that no store holds count
-   * as trimmed, not as lost.
+   * The largest trim point that any source claims, never below `trimPoint`. Entries below it that no store
+   * holds count as trimmed, not as lost.
    */
   readonly claimed: Position;
   /** The source of `claimed`, if no store or register confirms it. */
@@ -30,12 +32,12 @@ export interface Claim {
 }
 
 /**
- * A trim updates the register first and then the stores, which record it before they drop data. A trim point from a
- * register or a store is therefore reliable.
+ * A trim updates the register first and then the stores, which record it before they drop data. A trim point
+ * from a register or a store is therefore reliable.
  *
- * A trim point that only a snapshot or a cache reports may be right (no store was told yet) or wrong. Trusting a wrong
- * one would hide entries that all servers hold, whereas ignoring a right one only exposes entries that were due to be
- * trimmed. It is therefore applied only to entries that no store holds.
+ * A trim point that only a snapshot or a cache reports may be right (no store was told yet) or wrong.
+ * Trusting a wrong one would hide entries that all servers hold, whereas ignoring a right one only exposes
+ * entries that were due to be trimmed. It is therefore applied only to entries that no store holds.
  */
 export function findTrim(
   logId: LogId,
@@ -89,11 +91,11 @@ function largest(claims: readonly Claim[]): Claim | undefined {
 }
 
 /**
- * A claimed trim point is invalid if it lies above the start of the first loglet that a later generation created. The
- * control plane that made the claim had already been replaced.
+ * A claimed trim point is invalid if it lies above the start of the first loglet that a later generation
+ * created. The control plane that made the claim had already been replaced.
  *
- * If a loglet has no descriptor, only the generations of the chains that list it are known. The loglet counts as later
- * if its own generation could be later than the claim's.
+ * If a loglet has no descriptor, only the generations of the chains that list it are known. The loglet counts
+ * as later if its own generation could be later than the claim's.
  */
 function isValid(claim: Claim, path: readonly LogletInfo[]): boolean {
   const later = path.find(

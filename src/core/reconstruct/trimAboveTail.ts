@@ -8,12 +8,12 @@ import type { EndOfChain } from './end.ts';
 import type { Claim } from './trim.ts';
 
 /**
- * Detects a trim point above the tail of a loglet that still accepts appends. The trim then came from another side of a
- * fork, and the next entries would count as trimmed as soon as they were acknowledged.
+ * Detects a trim point above the tail of a loglet that still accepts appends. The trim then came from another
+ * side of a fork, and the next entries would count as trimmed as soon as they were acknowledged.
  *
- * The servers answer at different moments. While clients can still trim the log, one server's trim point therefore says
- * nothing about another's tail, and only members that report it themselves count. A store lists its trim point before
- * its loglets.
+ * The servers answer at different moments. While clients can still trim the log, one server's trim point
+ * therefore says nothing about another's tail, and only members that report it themselves count. A store
+ * lists its trim point before its loglets.
  */
 export function findTrimAboveTail(
   end: EndOfChain | undefined,
@@ -33,7 +33,9 @@ export function findTrimAboveTail(
   if (containsCommitQuorum(quorumSystem(durability, nodeset), possibleHolders)) return undefined;
   const found = members.map(({ state }) => state.localTail).reduce(largest, start);
   const continueAt = largest(found, confirmed);
-  const message = `The log was trimmed to ${confirmed}, but segment ${index} never committed that far. Another segment may have held the trimmed entries, and more. The log would continue at ${continueAt}.`;
+  const message =
+    `The log was trimmed to ${confirmed}, but segment ${index} never committed that far. ` +
+    `Another segment may have held the trimmed entries, and more. The log would continue at ${continueAt}.`;
   return {
     problems: [{ kind: 'trim beyond the tail', weighs: 'unproven', message }],
     firstMissing: found,

@@ -29,8 +29,8 @@ import {
 } from './values.ts';
 
 /**
- * The state of one log up to the restore point, as found in copies of the nodes' volumes. At the restore point, the
- * log's chain ended with a seal.
+ * The state of one log up to the restore point, as found in copies of the nodes' volumes. At the restore
+ * point, the log's chain ended with a seal.
  */
 interface LogAtPoint extends GoingOn {
   readonly logId: number;
@@ -90,9 +90,9 @@ export function logsAtPoint(
 }
 
 /**
- * A reader takes a loglet's tail from the first f-majority that answers, even if the chain names the end, and never
- * asks again. So an f-majority must exist, and every f-majority must hold the last record. Copies taken at different
- * times do not guarantee that.
+ * A reader takes a loglet's tail from the first f-majority that answers, even if the chain names the end, and
+ * never asks again. So an f-majority must exist, and every f-majority must hold the last record. Copies taken
+ * at different times do not guarantee that.
  */
 function isEndFound(loglet: Loglet, end: bigint, { nodes, stored }: Copies): boolean {
   const members = membersOf(loglet.nodeset, nodes);
@@ -106,7 +106,8 @@ function isEndFound(loglet: Loglet, end: bigint, { nodes, stored }: Copies): boo
 
 function findMissing(segment: Segment, end: bigint | undefined, copies: readonly StoredLoglet[]): Span[] {
   if (segment.kind !== 'replicated' || end === undefined) return [];
-  // A reader skips everything up to the highest trim point that any node reports, even if another node still has the records.
+  // A reader skips everything up to the highest trim point that any node reports, even if another node still
+  // has the records.
   const trimmed = copies
     .filter(({ logletId }) => logletId === segment.logletId)
     .map(({ trimPoint }) => trimPoint)
@@ -124,9 +125,9 @@ function recordsIn(copies: readonly StoredLoglet[]): bigint {
 }
 
 /**
- * Builds chains in which each log ends where it ended at the restore point, and continues in a segment for which no
- * copy holds data. A segment in `thin`, whose last record is on too few copies, gets a replication of one. An
- * f-majority then requires all of its nodes.
+ * Builds chains in which each log ends where it ended at the restore point, and continues in a segment for
+ * which no copy holds data. A segment in `thin`, whose last record is on too few copies, gets a replication
+ * of one. An f-majority then requires all of its nodes.
  */
 export function goneOnAt(
   { logs }: Chains,
@@ -150,7 +151,8 @@ export function goneOnAt(
 }
 
 /**
- * A log that was empty at the restore point has only its seal, so its new segment is modelled on that of another log.
+ * A log that was empty at the restore point has only its seal, so its new segment is modelled on that of
+ * another log.
  */
 function shapeOf(logs: Chains['logs']): Loglet {
   const found = lastReplicated([...logs.values()].flat());
@@ -160,8 +162,8 @@ function shapeOf(logs: Chains['logs']): Loglet {
 
 /**
  * Builds the registers of a cluster that restarts from a restore point. Partitions replay their logs from the
- * beginning. Leader epochs therefore start above every epoch in those logs, and services are registered under a later
- * version than any that a partition may have used.
+ * beginning. Leader epochs therefore start above every epoch in those logs, and services are registered under
+ * a later version than any that a partition may have used.
  */
 export function registersAtPoint(
   evidence: SetEvidence,
@@ -199,8 +201,8 @@ export function registersAtPoint(
 const BEYOND = 100;
 
 /**
- * Returns settings that ask for more copies than can exist, so that no log gets a new segment. The original settings
- * can be computed from the result, so they can be restored after a crash.
+ * Returns settings that ask for more copies than can exist, so that no log gets a new segment. The original
+ * settings can be computed from the result, so they can be restored after a crash.
  */
 export function withheld(replication: Replication): Replication {
   return shifted(replication, BEYOND);
@@ -211,8 +213,8 @@ export function isWithheld(replication: Replication): boolean {
 }
 
 /**
- * Returns the replication as the operator configured it. The raised value that withholds new segments would make too
- * few nodes count as enough to end a log.
+ * Returns the replication as the operator configured it. The raised value that withholds new segments would
+ * make too few nodes count as enough to end a log.
  */
 export function released(replication: Replication): Replication {
   return isWithheld(replication) ? shifted(replication, -BEYOND) : replication;
@@ -223,8 +225,9 @@ function shifted(replication: Replication, by: number): Replication {
 }
 
 /**
- * Returns the end of each log if every chain ends with a seal, so that no log accepts records, and `undefined`
- * otherwise. One register holds all chains, so one version of it describes the whole cluster at a single moment.
+ * Returns the end of each log if every chain ends with a seal, so that no log accepts records, and
+ * `undefined` otherwise. One register holds all chains, so one version of it describes the whole cluster at a
+ * single moment.
  */
 export function standstill({ logs }: Chains): ReadonlyMap<number, bigint> | undefined {
   const ends = new Map<number, bigint>();
@@ -237,8 +240,8 @@ export function standstill({ logs }: Chains): ReadonlyMap<number, bigint> | unde
 }
 
 /**
- * Lists the registers that were written since `before`. It ignores the chains, which define the restore point, and the
- * leader epochs, which a restore recreates.
+ * Lists the registers that were written since `before`. It ignores the chains, which define the restore
+ * point, and the leader epochs, which a restore recreates.
  */
 export function changedSince(before: RegisterSet, versions: ReadonlyMap<string, number>): string[] {
   return [...new Set([...before.keys(), ...versions.keys()])].filter(

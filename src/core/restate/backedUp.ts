@@ -6,7 +6,9 @@ import type { RebuiltLog } from './rebuiltLog.ts';
 import { nodeIdAt, type SetEvidence } from './setEvidence.ts';
 import { type ClusterNode, decideVerdict, type Problem, toServerId } from './values.ts';
 
-/** The repository's evidence that a log once reached `end` (exclusive), while this segment was its last one. */
+/**
+ * The repository's evidence that a log once reached `end` (exclusive), while this segment was its last one.
+ */
 export interface BackedUpEnd {
   readonly logId: number;
   readonly end: bigint;
@@ -20,11 +22,11 @@ export interface ComparedSet extends RebuiltSet {
 }
 
 /**
- * Compares the rebuilt logs with the repository. A log-server with a new disk answers like one that was never sent a
- * record, so the answers alone would prove an empty log.
+ * Compares the rebuilt logs with the repository. A log-server with a new disk answers like one that was never
+ * sent a record, so the answers alone would prove an empty log.
  *
- * The repository must be read before the log-servers. Otherwise a healthy log would seem to lack the records that
- * were archived in between.
+ * The repository must be read before the log-servers. Otherwise a healthy log would seem to lack the records
+ * that were archived in between.
  */
 export function compareWithBackups(
   rebuilt: RebuiltSet,
@@ -39,7 +41,9 @@ export function compareWithBackups(
     if (missing === undefined)
       return withProblem(log, own.some(({ end }) => end > 1n) && doubtBlankNodes(log, blank, rebuilt.nodes));
     shortLogs.push(log.logId);
-    const message = `Log ${log.logId} reached ${missing.to} according to the repository, but it ends at ${missing.from} on the log-servers. Their disks were lost or replaced.`;
+    const message =
+      `Log ${log.logId} reached ${missing.to} according to the repository, ` +
+      `but it ends at ${missing.from} on the log-servers. Their disks were lost or replaced.`;
     return withProblem({ ...log, lost: [...log.lost, missing] }, { weighs: 'loss', message });
   });
   return { ...rebuilt, logs, shortLogs };
@@ -60,7 +64,8 @@ function findMissing(
   const highest = last?.observed?.bounds.highest;
   if (last === undefined || highest === undefined) return undefined;
   const from = last.segment.base + highest - 1n;
-  // If a register has a later segment, it says where the earlier one ended. A recovery may have shortened it on purpose.
+  // If a register has a later segment, it says where the earlier one ended. A recovery may have shortened it
+  // on purpose.
   const registered = segments.findLast((one) => one.from === 'register')?.segment.index ?? -1;
   const to = ends
     .filter(({ segmentIndex }) => segmentIndex >= registered)
@@ -76,7 +81,10 @@ function listBlankNodes(nodes: readonly ClusterNode[], evidence: SetEvidence): C
   return nodes.filter(({ id, storageState }) => ids.includes(id) && storageState === 'read-write');
 }
 
-/** The newest records are in no backup. If a write quorum has lost its disks, such records may have left no trace. */
+/**
+ * The newest records are in no backup. If a write quorum has lost its disks, such records may have left no
+ * trace.
+ */
 function doubtBlankNodes(
   { logId, segments }: RebuiltLog,
   blank: readonly ClusterNode[],
@@ -91,7 +99,9 @@ function doubtBlankNodes(
   return (
     containsCommitQuorum(system, new Set(members.map(({ id }) => toServerId(id)))) && {
       weighs: 'unproven',
-      message: `Log ${logId} may lack records that only ${names} stored, because the disks of these nodes are empty.`,
+      message:
+        `Log ${logId} may lack records that only ${names} stored, ` +
+        'because the disks of these nodes are empty.',
     }
   );
 }

@@ -6,7 +6,8 @@ export interface ClusterSign {
   readonly fingerprint: string;
   /**
    * - `answers`: a node of the cluster answers at `address`.
-   * - `rejects`: a server at the address of one of its nodes rejects our credentials or fails the TLS handshake.
+   * - `rejects`: a server at the address of one of its nodes rejects our credentials or fails the TLS
+   *   handshake.
    * - `archive`: a follower keeps extending its archive, which it does only while the nodes answer.
    */
   readonly sign: 'answers' | 'rejects' | 'archive';
@@ -21,8 +22,9 @@ export interface Judgement {
 }
 
 /**
- * `replaced` lists the restored cluster and the configured one. Any other cluster is only related to them by a restore, and
- * may have been given other deployments since. A rejected connection shows only that some process listens.
+ * `replaced` lists the restored cluster and the configured one. Any other cluster is only related to them by
+ * a restore, and may have been given other deployments since. A rejected connection shows only that some
+ * process listens.
  */
 export function judgeSigns(signs: readonly ClusterSign[], replaced: readonly string[]): Judgement {
   const isProof = ({ fingerprint, sign }: ClusterSign): boolean =>
@@ -34,9 +36,14 @@ export function judgeSigns(signs: readonly ClusterSign[], replaced: readonly str
     const evidence = {
       answers: `is still running: a node answers at ${address}`,
       archive: 'is still running: a follower keeps extending its archive',
-      rejects: `may still be running: a server at ${address} rejects our credentials or fails the TLS handshake`,
+      rejects:
+        'may still be running: ' +
+        `a server at ${address} rejects our credentials or fails the TLS handshake`,
     }[sign];
-    return `${cluster} ${evidence}. Both clusters would call the same deployments. Stop all of its nodes, or restore a staging copy with --as-copy.`;
+    return (
+      `${cluster} ${evidence}. Both clusters would call the same deployments. ` +
+      'Stop all of its nodes, or restore a staging copy with --as-copy.'
+    );
   };
   return {
     obstacles: signs.filter(isProof).map(describe),

@@ -66,7 +66,10 @@ function findReason(needed: Requirements, node: Candidate): string | undefined {
   if (needed.hasCompactSchema && range.most < RELEASE_1_8)
     return `${runs} cannot read the compact encoding in which the backup stores its deployments`;
   if (release !== undefined && (range.least > release + 1 || range.most < release - 1))
-    return `${runs} cannot load the data of Restate ${formatRelease(release)}, because Restate does not allow skipping a minor version`;
+    return (
+      `${runs} cannot load the data of Restate ${formatRelease(release)}, ` +
+      'because Restate does not allow skipping a minor version'
+    );
   const unknown = needed.features.filter((name) => node.capabilities?.features.includes(name) === false);
   return unknown.length === 0
     ? undefined
@@ -90,10 +93,12 @@ export function listVersionAssumptions(needed: Requirements, nodes: readonly Can
   const release = findRelease(needed);
   if (release === undefined)
     return [
-      'The new nodes run the same version of Restate as the old ones. The backup does not record that version.',
+      'The new nodes run the same version of Restate as the old ones. ' +
+        'The backup does not record that version.',
     ];
   if (nodes.every((node) => (findRange(node)?.most ?? release) >= release)) return [];
   return [
-    `The old cluster used no feature that prevents a downgrade. It ran Restate ${formatRelease(release)}, and the new nodes run an earlier version.`,
+    'The old cluster used no feature that prevents a downgrade. ' +
+      `It ran Restate ${formatRelease(release)}, and the new nodes run an earlier version.`,
   ];
 }

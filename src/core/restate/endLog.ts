@@ -44,8 +44,8 @@ export function canExtend(
 }
 
 /**
- * The highest replication that is still in use in the chains or the partition table. The default alone is not enough,
- * because a recovery on fewer nodes lowers it.
+ * The highest replication that is still in use in the chains or the partition table. The default alone is not
+ * enough, because a recovery on fewer nodes lowers it.
  */
 export function mostCopies(chains: Chains, table?: Pick<PartitionTable, 'replication'>): Replication {
   const now = chains.defaultReplication;
@@ -54,8 +54,8 @@ export function mostCopies(chains: Chains, table?: Pick<PartitionTable, 'replica
 }
 
 /**
- * Returns the lowest `default-replication` in the nodes' settings, or `undefined` if the nodes cannot hold that many
- * copies of logs and partitions.
+ * Returns the lowest `default-replication` in the nodes' settings, or `undefined` if the nodes cannot hold
+ * that many copies of logs and partitions.
  */
 export function configuredReplication(
   settings: readonly NodeSettings[],
@@ -72,7 +72,10 @@ export function configuredReplication(
   return fits ? lowest : undefined;
 }
 
-/** The ids of the nodes that are disabled, and of those that a chain names although they were removed from the cluster. */
+/**
+ * The ids of the nodes that are disabled, and of those that a chain names although they were removed from the
+ * cluster.
+ */
 export function listGivenUp(nodes: readonly ClusterNode[], chains: Chains | undefined): Set<number> {
   const named = listLoglets(chains).flatMap(({ nodeset }) => nodeset);
   return new Set([

@@ -6,7 +6,10 @@ import type { RegisterSet } from '../registerSet.ts';
 export const STORE_KINDS = ['builtin', 'etcd', 'object-store'] as const;
 export type StoreKind = (typeof STORE_KINDS)[number];
 
-/** A node and its generation, which counts its starts. Each generation of the same id is a different sequencer. */
+/**
+ * A node and its generation, which counts its starts. Each generation of the same id is a different
+ * sequencer.
+ */
 export interface NodeIncarnation {
   readonly id: number;
   readonly generation: number;
@@ -18,29 +21,39 @@ export interface NodeIdent {
   readonly status: string;
   readonly clusterName: string;
   /**
-   * Absent until the node has joined. Until then it serves no log, but still reports what its log-server has stored.
+   * Absent until the node has joined. Until then it serves no log, but still reports what its log-server has
+   * stored.
    */
   readonly node?: NodeIncarnation;
   readonly roles: readonly string[];
   /** The addresses that the node advertises for its ports, if its version reports them. */
   readonly advertised?: { readonly fabric?: string; readonly admin?: string };
-  /** The path of the node's unix socket on its own host, if it has one. The socket is in the node's directory. */
+  /**
+   * The path of the node's unix socket on its own host, if it has one. The socket is in the node's directory.
+   */
   readonly fabricSocket?: string;
   /**
-   * The node's status in the built-in metadata store, as Restate names it, such as `MEMBER` or `AWAITING_PROVISIONING`.
+   * The node's status in the built-in metadata store, as Restate names it, such as `MEMBER` or
+   * `AWAITING_PROVISIONING`.
    */
   readonly metadataServer: string;
-  /** Present if its log-server has stopped storing records after a write error. It still answers for the records that it has. */
+  /**
+   * Present if its log-server has stopped storing records after a write error. It still answers for the
+   * records that it has.
+   */
   readonly isStorageFailed?: true;
-  /** The versions of the node's cached registers, by name. Both 0 and a missing entry mean that none is cached. */
+  /**
+   * The versions of the node's cached registers, by name. Both 0 and a missing entry mean that none is
+   * cached.
+   */
   readonly versions: ReadonlyMap<string, number>;
 }
 
 /**
- * A loglet on one log-server. Copies are scattered: each record is stored on a write quorum, not on every server.
- * `localTail` is a high-water mark and may be beyond the acknowledged records. `knownGlobalTail` is a lower bound of
- * the true tail. Offsets begin at 1, and tails are exclusive. A loglet that never existed looks like an empty, open
- * one.
+ * A loglet on one log-server. Copies are scattered: each record is stored on a write quorum, not on every
+ * server. `localTail` is a high-water mark and may be beyond the acknowledged records. `knownGlobalTail` is a
+ * lower bound of the true tail. Offsets begin at 1, and tails are exclusive. A loglet that never existed
+ * looks like an empty, open one.
  */
 export interface ScatteredCopy {
   /** `log id << 32 | segment index`: derived, so loglets can be enumerated. */
@@ -60,7 +73,8 @@ export interface DigestRange {
 }
 
 /**
- * A partition processor as the cluster's own tables show it. This is the source of the epochs, which no node caches.
+ * A partition processor as the cluster's own tables show it. This is the source of the epochs, which no node
+ * caches.
  */
 export interface PartitionStatus {
   readonly partitionId: number;
@@ -78,12 +92,15 @@ export interface ReplicaStatus {
   /** Restate's own replay status, such as `active` or `starting`. */
   readonly replay: string;
   /**
-   * The LSNs up to which the replica has applied its log, flushed its state, and written it to a snapshot repository.
+   * The LSNs up to which the replica has applied its log, flushed its state, and written it to a snapshot
+   * repository.
    */
   readonly appliedLsn: bigint;
   readonly durableLsn?: bigint;
   readonly archivedLsn?: bigint;
-  /** The epoch of the last leader whose records the replica applied. It skips the records of earlier leaders. */
+  /**
+   * The epoch of the last leader whose records the replica applied. It skips the records of earlier leaders.
+   */
   readonly leaderEpoch?: bigint;
   /** The version of the registered services that it works with. */
   readonly schemaVersion?: number;
@@ -112,7 +129,9 @@ export interface NodeSettings {
   readonly etcd: readonly string[];
   /** The addresses at which it looks for the built-in metadata store. */
   readonly metadataAddresses?: readonly string[];
-  /** The copies that its configuration file asks for. Restate reads this only when a cluster is provisioned. */
+  /**
+   * The copies that its configuration file asks for. Restate reads this only when a cluster is provisioned.
+   */
   readonly defaultReplication?: ScopedCopies;
   /** When logs are trimmed, such as `replica-set-only`. Absent if the node uses the default. */
   readonly durabilityMode?: string;
@@ -129,10 +148,14 @@ export interface SequencerStatus {
   /** The node whose log-server reported this. */
   readonly nodeId: number;
   /**
-   * Absent if the log-server has not been sent a record. It then accepts records from the first sequencer that writes.
+   * Absent if the log-server has not been sent a record. It then accepts records from the first sequencer
+   * that writes.
    */
   readonly sequencer?: NodeIncarnation;
-  /** The log-server's copy of the loglet, and the generation of its node. Absent if this version does not report them. */
+  /**
+   * The log-server's copy of the loglet, and the generation of its node. Absent if this version does not
+   * report them.
+   */
   readonly state?: { readonly generation: number; readonly copy: ScatteredCopy };
 }
 
@@ -154,7 +177,9 @@ export interface NodeEvidence {
     | {
         readonly kind: 'answered';
         readonly ident: NodeIdent;
-        /** The node's cached registers. They are lost on restart, and never include the partitions' epochs. */
+        /**
+         * The node's cached registers. They are lost on restart, and never include the partitions' epochs.
+         */
         readonly caches: RegisterSet;
       }
     | { readonly kind: 'silent'; readonly reason: string; readonly accessFailure?: AccessFailure };

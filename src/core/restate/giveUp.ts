@@ -21,13 +21,13 @@ import {
 } from './values.ts';
 
 /**
- * Builds the registers of a cluster that continues without permanently lost nodes, whose loss leaves its logs without
- * an f-majority. All changes are made together, because every log depends on the same nodes:
+ * Builds the registers of a cluster that continues without permanently lost nodes, whose loss leaves its logs
+ * without an f-majority. All changes are made together, because every log depends on the same nodes:
  *
  *   1. The lost nodes are disabled, and new segments get no more copies than there are surviving nodes.
- *   2. Each log that needs the lost nodes ends where its partition can read no further, and a new segment starts there.
- *      A partition reads on from its applied LSN, and stops permanently at a record that no node holds, even in an
- *      older segment.
+ *   2. Each log that needs the lost nodes ends where its partition can read no further, and a new segment
+ *      starts there. A partition reads on from its applied LSN, and stops permanently at a record that no
+ *      node holds, even in an older segment.
  *   3. Each partition is led by surviving nodes, in an epoch above all earlier ones.
  */
 export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): RebuiltSet {
@@ -71,8 +71,9 @@ export function withoutLost(rebuilt: RebuiltSet, evidence: SetEvidence): Rebuilt
 }
 
 /**
- * Builds the registers with which an inspection begins. They give up no node and no record. Leader election is frozen
- * for each partition whose log will be held. Each inspected partition starts on all surviving workers.
+ * Builds the registers with which an inspection begins. They give up no node and no record. Leader election
+ * is frozen for each partition whose log will be held. Each inspected partition starts on all surviving
+ * workers.
  */
 export function registersForInspection(
   rebuilt: RebuiltSet,
@@ -108,7 +109,10 @@ function findSurvivors({ nodes }: RebuiltSet, evidence: SetEvidence): Survivors 
   return { evidence, left, lost, nodes, replication: { node: copies }, probes };
 }
 
-/** A replica that has caught up with its log is ahead of any unused state of the partition that a node still stores. */
+/**
+ * A replica that has caught up with its log is ahead of any unused state of the partition that a node still
+ * stores.
+ */
 function hasCurrentState({ evidence, lost }: Survivors, partitionId: number): boolean {
   return (evidence.replicas ?? []).some(
     (one) =>
@@ -123,7 +127,8 @@ const UNKNOWN_RECORD_FORMAT: Unknown = {
   code: 'RECORD_FORMAT',
   what: 'the record format of this Restate version',
   consequence:
-    'The sequence numbers of the partitions that are rolled back cannot be advanced. Other partitions may drop their new messages: calls between objects then hang, and one-way sends vanish.',
+    'The sequence numbers of the partitions that are rolled back cannot be advanced. Other partitions ' +
+    'may drop their new messages: calls between objects then hang, and one-way sends vanish.',
   supply: 'Restate 1.7 or 1.8 on the surviving nodes, or a release of vlog-dr that knows their version',
   guessed: true,
 };
@@ -140,7 +145,10 @@ function silentAmong(nodes: readonly ClusterNode[], evidence: SetEvidence): Read
   );
 }
 
-/** Whether the surviving nodes hold every acknowledged record that the partition still needs, and can seal the log. */
+/**
+ * Whether the surviving nodes hold every acknowledged record that the partition still needs, and can seal the
+ * log.
+ */
 function isWhole({ logId, segments }: RebuiltLog, survivors: Survivors): boolean {
   const { nodes, lost, left } = survivors;
   const next = appliedBy(survivors, logId) + 1n;
@@ -185,8 +193,11 @@ function explainUnknownProgress({ observed }: SetEvidence): string {
   const problem =
     'No node reports how far its partitions have read, so it is not known where their logs may end.';
   return observed.some(({ ident }) => ident?.node !== undefined)
-    ? `${problem} Only a node with the \`admin\` role reports it. Start one, or wait until it answers, and run this command again.`
-    : `${problem} The nodes that answer were restarted and are waiting for a metadata store. First bring the store back with \`vlog-dr rebuild-metastore\`, without \`--without-silent\` and \`--lost\`. Then run this command again.`;
+    ? `${problem} Only a node with the \`admin\` role reports it. ` +
+        'Start one, or wait until it answers, and run this command again.'
+    : `${problem} The nodes that answer were restarted and are waiting for a metadata store. ` +
+        'First bring the store back with `vlog-dr rebuild-metastore`, ' +
+        'without `--without-silent` and `--lost`. Then run this command again.';
 }
 
 function nodesRegister(nodes: readonly ClusterNode[], evidence: SetEvidence): RebuiltRegister {

@@ -17,7 +17,10 @@ export interface LogExtent {
   readonly logId: number;
   readonly from: bigint;
   readonly next: bigint;
-  /** Identifies the record at `next` − 1, so that a follower can check that the cluster still has the same one. */
+  /**
+   * Identifies the record at `next` − 1, so that a follower can check that the cluster still has the same
+   * one.
+   */
   readonly last?: {
     /** The record's creation time. Absent if the history began after that record. */
     readonly createdAt?: bigint;
@@ -28,13 +31,14 @@ export interface LogExtent {
 
 export interface Progress {
   /**
-   * The history holds every record that any log committed before this time, in milliseconds by the nodes' clocks.
-   * It is absent until the follower has reached the tails of all logs.
+   * The history holds every record that any log committed before this time, in milliseconds by the nodes'
+   * clocks. It is absent until the follower has reached the tails of all logs.
    */
   readonly completeUntil?: number;
   /**
-   * `completeUntil` of a higher epoch replaces that of a lower one, even if it is earlier. The epoch is raised when the
-   * nodes' clocks were set back. Without an epoch, `completeUntil` is by the clock of the machine that wrote it.
+   * `completeUntil` of a higher epoch replaces that of a lower one, even if it is earlier. The epoch is
+   * raised when the nodes' clocks were set back. Without an epoch, `completeUntil` is by the clock of the
+   * machine that wrote it.
    */
   readonly clockEpoch?: number;
   /** The last `completeUntil` without an epoch. The bases of that time are dated by the same clock. */
@@ -44,9 +48,15 @@ export interface Progress {
    * release began to extend it. The records that were added since then may have left some logs behind.
    */
   readonly recordsUntil?: number;
-  /** When a follower last wrote to the history. Without a follower it is extended only now and then, so lag is expected. */
+  /**
+   * When a follower last wrote to the history. Without a follower it is extended only now and then, so lag is
+   * expected.
+   */
   readonly followedAt?: number;
-  /** The operator has declared that no follower runs after this `followedAt`. A follower that writes later overrides that. */
+  /**
+   * The operator has declared that no follower runs after this `followedAt`. A follower that writes later
+   * overrides that.
+   */
   readonly stoppedAfter?: number;
   readonly logs: readonly LogExtent[];
 }
@@ -60,7 +70,8 @@ export interface HistoryStart {
   /**
    * - `first`: no earlier history was ever complete.
    * - `gap`: records were trimmed or lost before they were archived.
-   * - `diverged`: a recovery or a restore gave archived LSNs to other records, or moved the records to other segments.
+   * - `diverged`: a recovery or a restore gave archived LSNs to other records, or moved the records to other
+   *   segments.
    */
   readonly reason: 'first' | 'gap' | 'diverged';
   /** The records after the previous history that could not be archived. */
@@ -70,8 +81,9 @@ export interface HistoryStart {
 }
 
 /**
- * An unbroken run of the records of all logs of a cluster. An LSN names the same record throughout one history, and may
- * name a different record in another, so records and snapshots of different histories must never be combined.
+ * An unbroken run of the records of all logs of a cluster. An LSN names the same record throughout one
+ * history, and may name a different record in another, so records and snapshots of different histories must
+ * never be combined.
  */
 export interface History extends Progress {
   readonly number: number;

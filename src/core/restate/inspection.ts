@@ -2,23 +2,26 @@ import type { FoundSet } from './sets.ts';
 import type { Segment } from './values.ts';
 
 /**
- * A node can hold a partition's state without reporting it: the partition has moved away, the node was restarted and
- * cannot find the log's tail, or the state is a snapshot that the node would download. If a log is shortened below that
- * state, Restate marks the state as ahead of the log and never uses it again.
+ * A node can hold a partition's state without reporting it: the partition has moved away, the node was
+ * restarted and cannot find the log's tail, or the state is a snapshot that the node would download. If a log
+ * is shortened below that state, Restate marks the state as ahead of the log and never uses it again.
  *
- * A recovery therefore inspects the state first. It *holds* the log by sealing it at a position that no log reaches,
- * and starts the partition on every surviving worker without a leader. Each worker then reports the position of its
- * state. No record is given up at this stage, and removing the seal undoes the inspection.
+ * A recovery therefore inspects the state first. It *holds* the log by sealing it at a position that no log
+ * reaches, and starts the partition on every surviving worker without a leader. Each worker then reports the
+ * position of its state. No record is given up at this stage, and removing the seal undoes the inspection.
  *
- * No leader may be left when the seal is written: a leader that finds a permanent seal rewrites the chains in a tight
- * loop.
+ * No leader may be left when the seal is written: a leader that finds a permanent seal rewrites the chains in
+ * a tight loop.
  *
- * This constant is the distance from the start of the last loglet to the seal. A node panics if the distance does not
- * fit into 32 bits.
+ * This constant is the distance from the start of the last loglet to the seal. A node panics if the distance
+ * does not fit into 32 bits.
  */
 const HOLD_DISTANCE = 4_000_000_000n;
 
-/** The reason with which an inspection freezes a partition's leader election. It is stored in the register, so it must not change. */
+/**
+ * The reason with which an inspection freezes a partition's leader election. It is stored in the register, so
+ * it must not change.
+ */
 export const HOLD_REASON = 'vlog-dr: inspection';
 
 /** A chain that ends with a seal already has a tail that every node can find. */

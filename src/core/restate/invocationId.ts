@@ -1,6 +1,9 @@
 import type { PartitionTable } from './values.ts';
 
-/** An invocation id is `inv_1`, the partition key in 11 base-62 digits, and a 128-bit number in 22. The key's bytes are reversed. */
+/**
+ * An invocation id is `inv_1`, the partition key in 11 base-62 digits, and a 128-bit number in 22. The key's
+ * bytes are reversed.
+ */
 const PREFIX = 'inv_1';
 const KEY_DIGITS = 11;
 const DIGITS = '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';

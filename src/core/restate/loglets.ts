@@ -5,8 +5,8 @@ import type { ScatteredCopy } from './evidence.ts';
 import { type ClusterNode, type StorageState, toServerId } from './values.ts';
 
 /**
- * A loglet id has the log id in its upper 32 bits and the segment index in its lower 32. Loglets can therefore be found
- * even if no register names them.
+ * A loglet id has the log id in its upper 32 bits and the segment index in its lower 32. Loglets can
+ * therefore be found even if no register names them.
  */
 const INDEX_BITS = 32n;
 
@@ -30,7 +30,9 @@ export function logletNamed(name: string): bigint {
   return makeLogletId(logId ?? 0, index ?? 0);
 }
 
-/** Whether an answer shows that the loglet existed. An empty, open loglet looks like one that never existed. */
+/**
+ * Whether an answer shows that the loglet existed. An empty, open loglet looks like one that never existed.
+ */
 export function showsExistence(copy: ScatteredCopy): boolean {
   return copy.sealed || copy.localTail > 1n || copy.knownGlobalTail > 1n || copy.trimPoint > 0n;
 }
@@ -39,9 +41,10 @@ export function showsExistence(copy: ScatteredCopy): boolean {
 const BLANKS = 4;
 
 /**
- * Returns the loglet ids to query next, given all answers so far: the first indexes of every known log and of the logs
- * that follow it, and the indexes after the last segment found. The result is empty when the search is complete.
- * `known` lists the loglets that a register names; a log is queried from its first known loglet onwards.
+ * Returns the loglet ids to query next, given all answers so far: the first indexes of every known log and of
+ * the logs that follow it, and the indexes after the last segment found. The result is empty when the search
+ * is complete. `known` lists the loglets that a register names; a log is queried from its first known loglet
+ * onwards.
  */
 export function nextToAsk(
   asked: ReadonlySet<bigint>,
@@ -76,13 +79,16 @@ export interface StorageMember extends Voter {
   readonly state: StorageState;
 }
 
-/** Only `disabled` takes a node out of the nodesets that name it: `gone` and `data-loss` must still answer. */
+/**
+ * Only `disabled` takes a node out of the nodesets that name it: `gone` and `data-loss` must still answer.
+ */
 export function effectiveNodeset(nodeset: readonly StorageMember[]): readonly StorageMember[] {
   return nodeset.filter((member) => member.state !== 'disabled');
 }
 
 /**
- * A node in the state `data-loss` reports that it may lack acknowledged records, so its answer is not authoritative.
+ * A node in the state `data-loss` reports that it may lack acknowledged records, so its answer is not
+ * authoritative.
  */
 function isAuthoritative(member: StorageMember): boolean {
   return member.state !== 'data-loss';
@@ -92,9 +98,9 @@ function isAuthoritative(member: StorageMember): boolean {
 export type FMajority = 'yes' | 'with risk' | 'no';
 
 /**
- * Checks Bifrost's f-majority: at *some* named scope, at least (domains − copies) + 1 domains of the effective nodeset,
- * and never fewer than one, must be complete. A domain is complete if all its nodes answered, and either all or none of
- * them have lost data.
+ * Checks Bifrost's f-majority: at *some* named scope, at least (domains − copies) + 1 domains of the
+ * effective nodeset, and never fewer than one, must be complete. A domain is complete if all its nodes
+ * answered, and either all or none of them have lost data.
  */
 export function fMajority(
   copies: ScopedCopies,
@@ -116,9 +122,9 @@ export function fMajority(
 }
 
 /**
- * Returns the quorum system whose seal quorums are the f-majorities, so that margins and missing sets are computed by
- * the same code as for native clusters. A replication that asks for more domains than exist is treated as asking for
- * all of them.
+ * Returns the quorum system whose seal quorums are the f-majorities, so that margins and missing sets are
+ * computed by the same code as for native clusters. A replication that asks for more domains than exist is
+ * treated as asking for all of them.
  */
 export function sealSystem(copies: ScopedCopies, nodeset: readonly StorageMember[]): QuorumSystem {
   const effective = effectiveNodeset(nodeset);
@@ -129,20 +135,25 @@ export function sealSystem(copies: ScopedCopies, nodeset: readonly StorageMember
 }
 
 /**
- * Returns the sets of nodes that make a record durable. It uses the whole nodeset, including nodes that are now
- * disabled.
+ * Returns the sets of nodes that make a record durable. It uses the whole nodeset, including nodes that are
+ * now disabled.
  */
 export function writeSystem(copies: ScopedCopies, nodeset: readonly Voter[]): QuorumSystem {
   return quorumSystem({ kind: 'scopes', copies }, nodeset);
 }
 
-/** Whether these nodes can accept new records. Every named scope needs enough domains with a writable node. */
+/**
+ * Whether these nodes can accept new records. Every named scope needs enough domains with a writable node.
+ */
 export function canWrite(copies: ScopedCopies, nodeset: readonly StorageMember[]): boolean {
   const writable = nodeset.filter((member) => member.state === 'read-write');
   return namedScopes(copies).every(({ scope, need }) => byDomain(scope, writable).size >= need);
 }
 
-/** Returns a nodeset's members with their states. A node that was deleted from the configuration counts as disabled. */
+/**
+ * Returns a nodeset's members with their states. A node that was deleted from the configuration counts as
+ * disabled.
+ */
 export function membersOf(nodeset: readonly number[], nodes: readonly ClusterNode[]): StorageMember[] {
   return nodeset.map((id) => {
     const node = nodes.find((one) => one.id === id);

@@ -24,7 +24,10 @@ export interface ApplicationLoss {
   readonly since?: number;
   /** The time of the newest record that survives and is given up. The loss may extend beyond it. */
   readonly until?: number;
-  /** The partition's invocations that a surviving record mentions after the cut. Each has lost progress, or is lost entirely. */
+  /**
+   * The partition's invocations that a surviving record mentions after the cut. Each has lost progress, or is
+   * lost entirely.
+   */
   readonly invocations: readonly NamedInvocation[];
   /** False if surviving records were left unread, so that they may name more invocations. */
   readonly allRecordsRead: boolean;
@@ -36,7 +39,10 @@ export interface MeasuredLoss {
   readonly fillers: bigint;
 }
 
-/** How far the clocks of two nodes may differ. It only limits how far back logs are read; probes check the result. */
+/**
+ * How far the clocks of two nodes may differ. It only limits how far back logs are read; probes check the
+ * result.
+ */
 export const CLOCK_SKEW_MS = 60_000;
 /** Added to an estimate, for the messages that were in flight when the nodes were lost. */
 const MARGIN = 1_000n;
@@ -45,7 +51,10 @@ interface Sender {
   readonly cut: Cut;
   since?: number;
   until?: number;
-  /** A lower bound of the sequence number that the partition uses next, after it has applied its shortened log. */
+  /**
+   * A lower bound of the sequence number that the partition uses next, after it has applied its shortened
+   * log.
+   */
   next?: bigint;
   /** One above the highest sequence number of this sender that another partition keeps. */
   received: bigint;
@@ -58,11 +67,13 @@ interface Sender {
 }
 
 /**
- * Works out what shortening logs means for the application, from the records that survive. Feed it each log from newest to oldest.
+ * Works out what shortening logs means for the application, from the records that survive. Feed it each log
+ * from newest to oldest.
  *
- * A partition numbers the messages that it sends, and a receiver drops every message whose number is not above the highest that it has
- * seen from that sender. Suppose that partition 0 had sent up to number 900 and is rolled back to 200. Its next 700 messages would be
- * dropped. The survey finds both numbers, so that the recovery can use up the difference with records that have no other effect.
+ * A partition numbers the messages that it sends, and a receiver drops every message whose number is not
+ * above the highest that it has seen from that sender. Suppose that partition 0 had sent up to number 900 and
+ * is rolled back to 200. Its next 700 messages would be dropped. The survey finds both numbers, so that the
+ * recovery can use up the difference with records that have no other effect.
  */
 export class LossScan {
   readonly #partitions: PartitionTable['partitions'];
@@ -120,7 +131,10 @@ export class LossScan {
     }
   }
 
-  /** Records from `from` on could not be read in the second pass. If the partition keeps them, they may hide a higher sequence number. */
+  /**
+   * Records from `from` on could not be read in the second pass. If the partition keeps them, they may hide a
+   * higher sequence number.
+   */
   addGap(logId: number, from: bigint): void {
     if (from >= (this.#senders.get(logId)?.cut.end ?? from + 1n)) return;
     for (const sender of this.#senders.values())

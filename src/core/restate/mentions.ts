@@ -14,7 +14,9 @@ export class Mentions {
   /** The first number that was appended, even if its mention has since been discarded. */
   lowest = Infinity;
   highest = -1;
-  /** The fields of each mention in turn. An array of plain numbers takes a quarter of the memory of objects. */
+  /**
+   * The fields of each mention in turn. An array of plain numbers takes a quarter of the memory of objects.
+   */
   #fields: number[] = [];
 
   get length(): number {

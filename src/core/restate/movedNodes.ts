@@ -13,8 +13,8 @@ export interface MovedNode {
 }
 
 /**
- * A node records its new address when it joins. It cannot join if the built-in store needs that address for a majority,
- * so nodes that move together block each other forever.
+ * A node records its new address when it joins. It cannot join if the built-in store needs that address for a
+ * majority, so nodes that move together block each other forever.
  */
 export function findMovedNodes(evidence: SetEvidence, nodes: readonly ClusterNode[]): MovedNode[] {
   return evidence.observed.flatMap(({ address, ident }) => {
@@ -28,8 +28,8 @@ export function findMovedNodes(evidence: SetEvidence, nodes: readonly ClusterNod
 }
 
 /**
- * Returns the address that a waiting node advertises, if the nodes configuration has another one. The address at which
- * this machine reached the node proves nothing, because it may be a port-forward.
+ * Returns the address that a waiting node advertises, if the nodes configuration has another one. The address
+ * at which this machine reached the node proves nothing, because it may be a port-forward.
  */
 export function newAddress({ address }: ClusterNode, ident: NodeIdent | undefined): string | undefined {
   const advertised = ident?.node === undefined ? ident?.advertised?.fabric : undefined;

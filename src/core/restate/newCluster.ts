@@ -22,7 +22,10 @@ interface PlacementRequest {
   readonly plannedAt: number;
 }
 
-/** Keeps the old replication if the new nodes can satisfy it, and otherwise asks for as many copies as they can hold. */
+/**
+ * Keeps the old replication if the new nodes can satisfy it, and otherwise asks for as many copies as they
+ * can hold.
+ */
 export function placeOnNewNodes({ old, nodes, logs, plannedAt }: PlacementRequest): Placement {
   const idsWith = (role: string): number[] =>
     nodes.flatMap(({ id, roles }) => (roles.includes(role) ? [id] : [])).sort((a, b) => a - b);

@@ -15,13 +15,15 @@ export interface ObservedNode {
 }
 
 /**
- * Far more than any realistic number of restarts, so that a returning node is not mistaken for an earlier incarnation.
+ * Far more than any realistic number of restarts, so that a returning node is not mistaken for an earlier
+ * incarnation.
  */
 const GENERATION_LIFT = 1_000;
 
 /**
- * Builds the node table when no register or cache has the nodes configuration. A node's id is then stored only on its
- * disk. With a wrong id, the node refuses to start on its log-store, or two nodes answer under one id.
+ * Builds the node table when no register or cache has the nodes configuration. A node's id is then stored
+ * only on its disk. With a wrong id, the node refuses to start on its log-store, or two nodes answer under
+ * one id.
  */
 export function makeNodeTable(observed: readonly ObservedNode[]) {
   const problems: Problem[] = [];
@@ -53,7 +55,9 @@ function unknownNode({ address, name, ident }: ObservedNode): Problem {
   const who = name === undefined ? address : `${name} (${address})`;
   const serves = ident === undefined ? '' : ', which answers,';
   return contradiction(
-    `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. Give \`--data-dir\` for a stopped node, \`dataDir\` in the configuration, or \`--node ${name ?? 'NAME'}=ID\`.`,
+    `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. ` +
+      'Give `--data-dir` for a stopped node, `dataDir` in the configuration, ' +
+      `or \`--node ${name ?? 'NAME'}=ID\`.`,
   );
 }
 
@@ -62,15 +66,16 @@ function twiceIn(nodes: readonly ClusterNode[]): Problem[] {
     const other = nodes.slice(0, index).find(({ id, name }) => id === node.id || name === node.name);
     if (other === undefined) return [];
     return contradiction(
-      `N${node.id} is recorded both as ${other.name} (${other.address}) and as ${node.name} (${node.address}).`,
+      `N${node.id} is recorded both as ${other.name} (${other.address}) and as ` +
+        `${node.name} (${node.address}).`,
     );
   });
 }
 
 /**
- * Returns the generations that a nodes configuration from a backup needs before nodes can join. A live node keeps its
- * own generation, because it stops if it finds itself listed with a higher one. Every other node gets a much higher
- * generation.
+ * Returns the generations that a nodes configuration from a backup needs before nodes can join. A live node
+ * keeps its own generation, because it stops if it finds itself listed with a higher one. Every other node
+ * gets a much higher generation.
  */
 export function generationsAfter(
   { nodes }: NodesConfiguration,
@@ -85,7 +90,8 @@ export function generationsAfter(
 }
 
 /**
- * Restate identifies a cluster by a name that the operator chose, and a random fingerprint assigned at provisioning.
+ * Restate identifies a cluster by a name that the operator chose, and a random fingerprint assigned at
+ * provisioning.
  */
 export interface ClusterIdentity {
   readonly name: string;
@@ -108,14 +114,14 @@ interface Claim {
 }
 
 /**
- * The sources, most trusted first. The store comes last, because a newly provisioned store has whatever identity it was
- * given.
+ * The sources, most trusted first. The store comes last, because a newly provisioned store has whatever
+ * identity it was given.
  */
 const ORDER: readonly Claim['source'][] = ['configuration', 'cache', 'marker', 'backup', 'store'];
 
 /**
- * Determines which cluster the registers belong to. Evidence that names another cluster is a contradiction, because one
- * cluster's chains would hide the other's.
+ * Determines which cluster the registers belong to. Evidence that names another cluster is a contradiction,
+ * because one cluster's chains would hide the other's.
  */
 export function identify(evidence: IdentityEvidence): {
   readonly identity?: ClusterIdentity;
@@ -162,6 +168,8 @@ function strangerIn(claim: Claim, identity: ClusterIdentity): Problem[] {
   const says = `${claim.from} belongs to another cluster: ${differs} as recorded by ${identity.from}.`;
   if (claim.source !== 'store') return [contradiction(says)];
   const advice =
-    'That cluster was newly provisioned, with new node ids and chains. Nodes that join it overwrite their old log-stores. Stop the nodes, move the metadata directories of that store aside, and plan again.';
+    'That cluster was newly provisioned, with new node ids and chains. ' +
+    'Nodes that join it overwrite their old log-stores. ' +
+    'Stop the nodes, move the metadata directories of that store aside, and plan again.';
   return [contradiction(`${says} ${advice}`)];
 }

@@ -7,7 +7,10 @@ export type Write =
   | { readonly kind: 'clear'; readonly invocation: string; readonly name: string }
   | { readonly kind: 'clear all'; readonly invocation: string };
 
-/** A replacement of an object's whole state through the admin API, as by `restate state clear` or by a restore. */
+/**
+ * A replacement of an object's whole state through the admin API, as by `restate state clear` or by a
+ * restore.
+ */
 export interface Edit {
   readonly kind: 'edit';
   readonly service: string;
@@ -51,7 +54,10 @@ export interface Call {
   readonly deployment?: string;
   /** The record that made the call. Absent if that record precedes the ones that are read. */
   readonly lsn?: bigint;
-  /** The handler had already started when the first record was read, so it may have made some of its changes before. */
+  /**
+   * The handler had already started when the first record was read, so it may have made some of its changes
+   * before.
+   */
   readonly wasRunning?: true;
 }
 
@@ -73,7 +79,10 @@ export class CallTracker {
     return service === this.#service && this.#isTracked(labelObject(object));
   }
 
-  /** Returns the record's call; `other` if it belongs to another object; or `unknown` if the call was never seen. */
+  /**
+   * Returns the record's call; `other` if it belongs to another object; or `unknown` if the call was never
+   * seen.
+   */
   add(activity: Exclude<Activity, Edit>, { lsn }: Stamp): Call | 'other' | 'unknown' {
     const { invocation } = activity;
     if (activity.kind === 'call') {
@@ -114,7 +123,10 @@ export interface Change {
 export interface Replayed {
   readonly changes: readonly Change[];
   readonly version: string;
-  /** An invocation whose call was never seen wrote to an object with the same partition key, possibly to this one. */
+  /**
+   * An invocation whose call was never seen wrote to an object with the same partition key, possibly to this
+   * one.
+   */
   readonly hasUnknownWriter: boolean;
 }
 
@@ -129,8 +141,9 @@ interface Replaying {
 /**
  * Applies the records of a service's objects to known states, to learn who changed each object.
  *
- * The result is evidence only if it matches the object's real state. A log also holds records that its partition ignored,
- * such as those of a deposed leader or of a killed invocation, and the records that are read may end early.
+ * The result is evidence only if it matches the object's real state. A log also holds records that its
+ * partition ignored, such as those of a deposed leader or of a killed invocation, and the records that are
+ * read may end early.
  */
 export class StateReplay {
   readonly #objects = new Map<string, Replaying>();
@@ -158,7 +171,8 @@ export class StateReplay {
     const object = this.#objects.get(labelObject(call.object));
     if (object === undefined) return;
     object.partitionKey ??= parsePartitionKey(call.invocation);
-    // An edit waits in the object's queue like a call, so it follows the writes of every call that was made before it.
+    // An edit waits in the object's queue like a call, so it follows the writes of every call that was made
+    // before it.
     while ((object.queued[0]?.lsn ?? Infinity) < (call.lsn ?? 0n)) applyNextEdit(object);
     if (object.changes.at(-1)?.call?.invocation !== call.invocation)
       object.changes.push({ at: stamp.at, call });

@@ -1,13 +1,18 @@
 import { createHash } from 'node:crypto';
 import { ascending } from '../compare.ts';
 
-/** One virtual object or workflow of a service. Objects with the same key in different scopes are unrelated. */
+/**
+ * One virtual object or workflow of a service. Objects with the same key in different scopes are unrelated.
+ */
 export interface ObjectId {
   readonly key: string;
   readonly scope?: string;
 }
 
-/** The values of one object, by name. Restate does not distinguish an empty object from one that never existed. */
+/**
+ * The values of one object, by name. Restate does not distinguish an empty object from one that never
+ * existed.
+ */
 export type ObjectState = ReadonlyMap<string, Uint8Array>;
 
 export const NO_STATE: ObjectState = new Map();
@@ -23,8 +28,9 @@ export function toObjectId(key: string, scope: unknown): ObjectId {
 export const ALL_OBJECTS = 'all';
 
 /**
- * Returns a unique name for an object: `KEY` or `SCOPE/KEY`, percent-encoded as in an ingress URL. Callers choose the
- * keys, so a raw key may contain spaces, line breaks or a terminal's escape sequences. A label contains none.
+ * Returns a unique name for an object: `KEY` or `SCOPE/KEY`, percent-encoded as in an ingress URL. Callers
+ * choose the keys, so a raw key may contain spaces, line breaks or a terminal's escape sequences. A label
+ * contains none.
  */
 export function labelObject({ key, scope }: ObjectId): string {
   if (scope !== undefined) return `${encodeURIComponent(scope)}/${encodeURIComponent(key)}`;
@@ -33,8 +39,9 @@ export function labelObject({ key, scope }: ObjectId): string {
 }
 
 /**
- * Computes the version with which Restate makes a write of an object's state conditional. It is a SHA-256 over the
- * entries in the byte order of their names, so two states have the same version only if they are equal.
+ * Computes the version with which Restate makes a write of an object's state conditional. It is a SHA-256
+ * over the entries in the byte order of their names, so two states have the same version only if they are
+ * equal.
  */
 export function hashState(state: ObjectState): string {
   const entries = [...state].map(([name, value]) => ({ name: Buffer.from(name), value }));

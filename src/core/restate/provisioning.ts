@@ -5,16 +5,20 @@ import { newestCopy } from './sets.ts';
 import { NODES, PARTITIONS, type PartitionTable, type Problem } from './values.ts';
 
 /**
- * The choices that Restate makes once, when a cluster is provisioned: its features and the key ranges of its partitions. Both decide
- * which partition owns a key, so a rebuild without a copy of the registers has to reproduce them exactly.
+ * The choices that Restate makes once, when a cluster is provisioned: its features and the key ranges of its
+ * partitions. Both decide which partition owns a key, so a rebuild without a copy of the registers has to
+ * reproduce them exactly.
  */
 
-/** Decides which partition owns the idempotency key of a call to a service. It is on by default since Restate 1.7. */
+/**
+ * Decides which partition owns the idempotency key of a call to a service. It is on by default since Restate
+ * 1.7.
+ */
 export const IDEMPOTENT_SHARDING = 'controlled-idempotent-sharding';
 
 /**
- * The fallback is the default of Restate 1.7, because clusters of earlier versions cannot be rebuilt without a
- * register.
+ * The fallback is the default of Restate 1.7, because clusters of earlier versions cannot be rebuilt without
+ * a register.
  */
 export function chooseFeatures({ stated, defaultFeatures }: SetEvidence): readonly string[] {
   return stated.features ?? defaultFeatures ?? [IDEMPOTENT_SHARDING];
@@ -38,7 +42,9 @@ export function equalRanges(count: number): PartitionTable['partitions'] {
   }));
 }
 
-/** Partitions are numbered from 0 without gaps, so the highest number that is seen anywhere gives their count. */
+/**
+ * Partitions are numbered from 0 without gaps, so the highest number that is seen anywhere gives their count.
+ */
 export function countPartitions({ markers }: SetEvidence, logs: readonly RebuiltLog[]): number {
   const ids = [
     ...logs.map(({ logId }) => logId),
@@ -56,7 +62,8 @@ export function findContradictedFlags(evidence: SetEvidence, logs: readonly Rebu
   const sorted = (names: readonly string[]): string => canonicalJson([...names].sort());
   if (features && nodes?.nodes && sorted(features) !== sorted(nodes.nodes.features))
     messages.push(
-      `--features ${formatFeatures(features)} contradicts ${nodes.name}, which has ${formatFeatures(nodes.nodes.features)}. Leave the flag out.`,
+      `--features ${formatFeatures(features)} contradicts ${nodes.name}, ` +
+        `which has ${formatFeatures(nodes.nodes.features)}. Leave the flag out.`,
     );
   const offered = evidence.defaultFeatures ?? [IDEMPOTENT_SHARDING];
   const misspelled = nodes === undefined ? (features ?? []).filter((name) => !offered.includes(name)) : [];

@@ -21,8 +21,8 @@ interface RebuiltChains {
 }
 
 /**
- * Rebuilds the chains of all logs from the newest copy, completed from the log-servers. If there is no copy, it uses
- * the log-servers alone.
+ * Rebuilds the chains of all logs from the newest copy, completed from the log-servers. If there is no copy,
+ * it uses the log-servers alone.
  */
 export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode[]): RebuiltChains {
   const copy = newestCopy(CHAINS, evidence.sets);
@@ -110,7 +110,10 @@ function answersBy(evidence: SetEvidence, nodes: readonly ClusterNode[]) {
   return { answers, answering };
 }
 
-/** The shape assumed for a loglet that no register describes: all log-servers, with the replication of new loglets. */
+/**
+ * The shape assumed for a loglet that no register describes: all log-servers, with the replication of new
+ * loglets.
+ */
 function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chains: Chains | undefined) {
   const lasts = [...(chains?.logs.values() ?? [])].map((log) => log.at(-1));
   const last = lasts.find((segment) => segment?.kind === 'replicated');
@@ -121,11 +124,17 @@ function otherwise({ stated }: SetEvidence, nodes: readonly ClusterNode[], chain
   return { shape: { nodeset, replication: known ?? { node: 1 } }, guessed: known === undefined };
 }
 
-/** Chains without any log would make each log start again from the beginning, on top of the existing records. */
+/**
+ * Chains without any log would make each log start again from the beginning, on top of the existing records.
+ */
 const NO_LOGS = contradiction(
-  'No surviving source lists any log. Restate 1.6 nodes do not report their loglets while they wait for a metadata store. The rebuild needs a backup (`--from-backup`), or a running node that still has the chains in its cache.',
+  'No surviving source lists any log. Restate 1.6 nodes do not report their loglets ' +
+    'while they wait for a metadata store. The rebuild needs a backup (`--from-backup`), ' +
+    'or a running node that still has the chains in its cache.',
 );
 
 const UNKNOWN_REPLICATION = contradiction(
-  'No surviving source records the replication of the logs. Give `--replication` with the value of `default-replication` in the nodes’ own configuration, for example `--replication "{node: 2}"`. If in doubt, choose the lower value: with one that is too high, a loglet could be sealed with too few nodes.',
+  'No surviving source records the replication of the logs. Give `--replication` with the value of ' +
+    '`default-replication` in the nodes’ own configuration, for example `--replication "{node: 2}"`. If in ' +
+    'doubt, choose the lower value: with one that is too high, a loglet could be sealed with too few nodes.',
 );

@@ -16,11 +16,11 @@ import { decideVerdict, isReplicated, type Loglet, type Problem, type Segment } 
  * Rebuilds the chain of one log from a copy of the register and the contents of the log-servers.
  *
  *   1. Start from the register's chain, or from LSN 1 of segment 0.
- *   2. Walk on to the last loglet that exists. This completes a stale chain. Raising the version of an incomplete chain
- *      would hide segments in which records are being acknowledged.
- *   3. Compute each base: next base = base + (tail − 1). A sealed tail is the highest stored offset that may have been
- *      acknowledged. It is proven only if the nodes were told of it, because local tails over-report, and so may a seal
- *      that lost a race.
+ *   2. Walk on to the last loglet that exists. This completes a stale chain. Raising the version of an
+ *      incomplete chain would hide segments in which records are being acknowledged.
+ *   3. Compute each base: next base = base + (tail − 1). A sealed tail is the highest stored offset that may
+ *      have been acknowledged. It is proven only if the nodes were told of it, because local tails
+ *      over-report, and so may a seal that lost a race.
  *   4. Leave out empty loglets (chains are keyed by base) and leading segments that are fully trimmed.
  *   5. Compare the segment ends in the register with the records that the loglets hold.
  */
@@ -44,7 +44,10 @@ class Walk {
     this.#evidence = evidence;
   }
 
-  /** Loads the register's segments and checks each end against the loglets. Returns false if the log never existed. */
+  /**
+   * Loads the register's segments and checks each end against the loglets. Returns false if the log never
+   * existed.
+   */
   known(): boolean {
     const segments = this.#evidence.chain?.segments ?? [];
     this.#segments = segments.map((segment, index): RebuiltSegment => {
@@ -65,7 +68,8 @@ class Walk {
     if (last?.kind === 'other') {
       this.#report(
         'contradiction',
-        `Segment ${last.index} of log ${this.#evidence.logId} is of kind ${last.name}, so the start of the loglets that follow it cannot be determined.`,
+        `Segment ${last.index} of log ${this.#evidence.logId} is of kind ${last.name}, ` +
+          'so the start of the loglets that follow it cannot be determined.',
       );
       return;
     }
@@ -79,7 +83,8 @@ class Walk {
   }
 
   /**
-   * Sets the end of the register's last segment, and removes its seal marker to make room for the segments that follow.
+   * Sets the end of the register's last segment, and removes its seal marker to make room for the segments
+   * that follow.
    */
   #closeLast(last: Segment): bigint {
     this.#segments = this.#segments.filter((one) => one.segment.kind !== 'sealed');
@@ -88,20 +93,22 @@ class Walk {
     const tail = this.#settledTail(closed.segment.index, closed.observed, closed.segment.base);
     const end = closed.segment.base + tail - 1n;
     this.#segments = [...this.#segments.slice(0, -1), { ...closed, end }];
-    // An empty segment would share its base with its successor, and a chain allows only one segment for each base.
+    // An empty segment would share its base with its successor, and a chain allows only one segment for each
+    // base.
     if (tail === 1n) this.#drop(this.#segments.pop(), 'empty');
     return end;
   }
 
   /**
-   * Chooses the highest tail that may have been acknowledged, because a lower one could give up acknowledged records.
-   * Two other tails could be too low:
+   * Chooses the highest tail that may have been acknowledged, because a lower one could give up acknowledged
+   * records. Two other tails could be too low:
    *
    *   - The tail that the nodes were told lags after a restart.
-   *   - The tail on a write quorum of the answering nodes omits records whose write quorum included a lost node.
+   *   - The tail on a write quorum of the answering nodes omits records whose write quorum included a lost
+   *     node.
    *
-   * If the chosen tail is too high, the log gains records that were never acknowledged. Partitions then see some
-   * records of later segments that they have already applied.
+   * If the chosen tail is too high, the log gains records that were never acknowledged. Partitions then see
+   * some records of later segments that they have already applied.
    */
   #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
     const { told, reachable, highest } = bounds;
@@ -113,7 +120,10 @@ class Walk {
         : `${base + highest - 1n}`;
     this.#report(
       'unproven',
-      `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, according to ${answering.join(', ') || 'no node'}. The plan uses ${base + reachable - 1n}, which keeps every record on these nodes that may have been acknowledged. The starts of all later segments are calculated from this end.`,
+      `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, ` +
+        `according to ${answering.join(', ') || 'no node'}. The plan uses ${base + reachable - 1n}, ` +
+        'which keeps every record on these nodes that may have been acknowledged. ' +
+        'The starts of all later segments are calculated from this end.',
       this.#assess(index).wouldSettle,
     );
     return reachable;
@@ -142,9 +152,10 @@ class Walk {
   }
 
   /**
-   * Guesses the sequencer of a loglet, and prefers a node that is no longer running. Any stopped node will do, because
-   * the loglet is then sealed before it is written again. A live node would keep writing, and log-servers that know
-   * another sequencer would refuse its writes. Besides, a live node would have reported a loglet that it had created.
+   * Guesses the sequencer of a loglet, and prefers a node that is no longer running. Any stopped node will
+   * do, because the loglet is then sealed before it is written again. A live node would keep writing, and
+   * log-servers that know another sequencer would refuse its writes. Besides, a live node would have reported
+   * a loglet that it had created.
    */
   #guessedSequencer(): NodeIncarnation {
     const { nodes, answering, living } = this.#evidence;
@@ -169,9 +180,9 @@ class Walk {
   }
 
   /**
-   * The end in the register is authoritative, even if the log-servers were told of a higher one. When two seals run at
-   * once, the one that loses the update of the chain can complete records beyond the valid end, and tell every node
-   * that they are acknowledged. This has been observed in Restate.
+   * The end in the register is authoritative, even if the log-servers were told of a higher one. When two
+   * seals run at once, the one that loses the update of the chain can complete records beyond the valid end,
+   * and tell every node that they are acknowledged. This has been observed in Restate.
    */
   #checkKnownEnd(segment: Segment, end: bigint, { bounds, exists }: LogletStatus): void {
     if (segment.kind !== 'replicated') return;
@@ -186,8 +197,8 @@ class Walk {
   }
 
   /**
-   * Checks that no loglet follows the last one. Either the last one is open on a write quorum, or the unreachable nodes
-   * are too few to hold a successor.
+   * Checks that no loglet follows the last one. Either the last one is open on a write quorum, or the
+   * unreachable nodes are too few to hold a successor.
    */
   checkEnd(): void {
     const { logId, answers, answering, otherwise, nodes } = this.#evidence;
@@ -198,7 +209,9 @@ class Walk {
     const silent = nodes.filter(({ id, roles }) => roles.includes('log-server') && !answering.has(id));
     this.#report(
       'unproven',
-      `Log ${logId} may continue after segment ${last?.segment.index ?? 0}, because ${silent.map(({ name }) => name).join(', ')} are unreachable and could have acknowledged records of a later loglet on their own.`,
+      `Log ${logId} may continue after segment ${last?.segment.index ?? 0}, ` +
+        `because ${silent.map(({ name }) => name).join(', ')} are unreachable and could have ` +
+        'acknowledged records of a later loglet on their own.',
       assessLoglet(given ?? [], otherwise, nodes).wouldSettle,
     );
   }

@@ -65,9 +65,9 @@ export function rebuildEpochs(
 }
 
 /**
- * Whether the nodes know a partition's current leader. They learn of an election only if the register's version is
- * above every version in the log. Otherwise calls go to a former leader or to the first live node of the replica set,
- * and succeed only by chance.
+ * Whether the nodes know a partition's current leader. They learn of an election only if the register's
+ * version is above every version in the log. Otherwise calls go to a former leader or to the first live node
+ * of the replica set, and succeed only by chance.
  */
 export function isLeaderKnown(
   partitionId: number,
@@ -104,8 +104,8 @@ function epochEvidence(
   const takesRecords = logs.find(({ logId }) => logId === partitionId)?.last === 'active';
   // Nor is the epoch the cause if no replica has caught up with the log, because none could lead.
   const couldLead = own.length === 0 || own.some(({ replay }) => replay === 'active');
-  // One observation cannot distinguish an unknown leader from an election in progress. A verification that timed out
-  // can.
+  // One observation cannot distinguish an unknown leader from an election in progress. A verification that
+  // timed out can.
   const isUnheard =
     unverified?.includes(partitionId) === true &&
     leading !== undefined &&
@@ -152,8 +152,9 @@ export interface EpochEvidence {
   /** The highest epoch whose records a partition store has applied. */
   readonly applied?: bigint;
   /**
-   * True if the partition answers no call although its log accepts records. Either the leader's records are skipped, or
-   * calls go to a former leader, because partitions keep the highest version of this register that they have seen.
+   * True if the partition answers no call although its log accepts records. Either the leader's records are
+   * skipped, or calls go to a former leader, because partitions keep the highest version of this register
+   * that they have seen.
    */
   readonly isPassedOver?: boolean;
   readonly backup?: PartitionEpoch;
@@ -172,7 +173,8 @@ export interface RebuiltEpoch {
    *
    *   - `kept`: the store's value, unchanged.
    *   - `live`: the current state of the live nodes.
-   *   - `raised`: the same, but raised, because partition stores know a later leader and skip the current one.
+   *   - `raised`: the same, but raised, because partition stores know a later leader and skip the current
+   *     one.
    *   - `backup`: the last known value.
    *   - `held`: a guess, for the nodes that hold the partition's data.
    *   - `guessed`: a guess without any evidence.
@@ -185,16 +187,16 @@ export interface RebuiltEpoch {
 /**
  * Rebuilds the register of a partition's leadership, which no node caches.
  *
- * The register must exist. Without it, the next leader change starts at epoch 1, and nodes that remember a later epoch
- * stop one after another, including those of the metadata quorum.
+ * The register must exist. Without it, the next leader change starts at epoch 1, and nodes that remember a
+ * later epoch stop one after another, including those of the metadata quorum.
  *
- * Its epoch must be above every epoch that a partition store has applied. Stores skip the records of an earlier leader,
- * so calls would hang although the partition has a leader.
+ * Its epoch must be above every epoch that a partition store has applied. Stores skip the records of an
+ * earlier leader, so calls would hang although the partition has a leader.
  */
 export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   const { observed, backup, applied = 0n, isBegunAnew = false, guessed } = evidence;
-  // In an emptied store, trust only values that a recovery wrote. The nodes count from 1 again, and so reuse numbers
-  // that the log already contains.
+  // In an emptied store, trust only values that a recovery wrote. The nodes count from 1 again, and so reuse
+  // numbers that the log already contains.
   const isOfNodes = isBegunAnew && (evidence.stored?.currentVersion ?? 0) < FIRST_GUESS;
   const stored = isOfNodes ? undefined : evidence.stored;
   const shown = largest(observed?.leaderEpoch ?? 0n, applied);
@@ -202,15 +204,15 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
   if (stored !== undefined && stored.epoch >= shown && evidence.isPassedOver !== true && !isHeld)
     return { epoch: stored, from: 'kept' };
   const known = stored ?? backup;
-  // Nodes report the replica set's version but not the register's. Give both the same version, so that the next
-  // recovery can learn the register's version from the nodes.
+  // Nodes report the replica set's version but not the register's. Give both the same version, so that the
+  // next recovery can learn the register's version from the nodes.
   const seen = Math.max(stored?.version ?? 0, backup?.version ?? 0, observed?.currentVersion ?? 0);
   const version = versionAbove(seen, guessed);
   if (observed !== undefined) {
     const { leader } = observed;
     const isRaised = evidence.isPassedOver === true || applied > observed.leaderEpoch;
-    // A node that has just started lists the partition without replicas. If that set were written while the placement
-    // is frozen, no node would ever run the partition.
+    // A node that has just started lists the partition without replicas. If that set were written while the
+    // placement is frozen, no node would ever run the partition.
     const { replicaSet } =
       observed.currentReplicaSet.length > 0
         ? { replicaSet: observed.currentReplicaSet }
@@ -225,8 +227,8 @@ export function rebuildEpoch(evidence: EpochEvidence): RebuiltEpoch {
         epoch: isRaised || isOfNodes ? highEpoch(evidence) : observed.leaderEpoch,
         ...(leader !== undefined && !isRaised && { leader }),
         replicaSet,
-        // Use a new version, because the log may record replica moves that this node missed. Nodes stop if one version
-        // names two replica sets.
+        // Use a new version, because the log may record replica moves that this node missed. Nodes stop if
+        // one version names two replica sets.
         currentVersion: version,
         replication: known?.replication ?? replicationFor(evidence, replicaSet.length),
       },

@@ -35,20 +35,23 @@ export interface RebuiltSet {
   readonly logs: readonly RebuiltLog[];
   readonly unknowns: readonly Unknown[];
   /**
-   * The ids of leaders whose records are skipped by their own partition. Restarting such a node lets a new leader start
-   * with the raised epoch.
+   * The ids of leaders whose records are skipped by their own partition. Restarting such a node lets a new
+   * leader start with the raised epoch.
    */
   readonly passedOver: ReadonlySet<number>;
-  /** If nodes are given up: the logs that an inspection would hold, and the partitions that need one. See `inspection.ts`. */
+  /**
+   * If nodes are given up: the logs that an inspection would hold, and the partitions that need one. See
+   * `inspection.ts`.
+   */
   readonly inspection?: { readonly heldLogs: readonly number[]; readonly partitions: readonly number[] };
   /** Problems that do not belong to a single log. */
   readonly problems: readonly Problem[];
 }
 
 /**
- * Rebuilds a complete set of registers from the surviving evidence, because registers are only usable as a set. Each
- * register comes from the newest copy that belongs to *this* cluster. The chains are then completed from the
- * log-servers, and registers without any copy are constructed.
+ * Rebuilds a complete set of registers from the surviving evidence, because registers are only usable as a
+ * set. Each register comes from the newest copy that belongs to *this* cluster. The chains are then completed
+ * from the log-servers, and registers without any copy are constructed.
  */
 export function rebuildSet(evidence: SetEvidence): RebuiltSet {
   const { identity, problems } = identify(evidence);
@@ -85,9 +88,9 @@ export function verdictOfSet({ problems, logs }: RebuiltSet): Verdict {
 }
 
 /**
- * Copies the registers that vlog-dr does not decode (the schema, the rules and any others) byte for byte. A schema that
- * comes from a backup gets a higher version, because partitions keep the highest version that they have used and ignore
- * lower ones.
+ * Copies the registers that vlog-dr does not decode (the schema, the rules and any others) byte for byte. A
+ * schema that comes from a backup gets a higher version, because partitions keep the highest version that
+ * they have used and ignore lower ones.
  */
 function others(evidence: SetEvidence, read: ReadonlySet<string>): RebuiltRegister[] {
   const { sets } = evidence;
@@ -105,8 +108,9 @@ function others(evidence: SetEvidence, read: ReadonlySet<string>): RebuiltRegist
 }
 
 /**
- * Reports registers for which a live node holds a newer value than any readable copy. If the older value were restored,
- * the nodes would refuse it, every later change would fail, and the first reconfiguration would leave its log sealed.
+ * Reports registers for which a live node holds a newer value than any readable copy. If the older value were
+ * restored, the nodes would refuse it, every later change would fail, and the first reconfiguration would
+ * leave its log sealed.
  */
 function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegister[]): Problem[] {
   const cached = evidence.observed.flatMap(({ ident }) => [...(ident?.versions.keys() ?? [])]);
@@ -121,7 +125,8 @@ function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegiste
         ? 'no copy can be read'
         : `the newest copy that can be read is version ${copy.value.version} (${copy.set.name})`;
     return contradiction(
-      `${holder?.name ?? holder?.address ?? 'A live node'} caches version ${live} of ${key}, but ${newest}. The nodes would refuse an older version, and every later change would fail.`,
+      `${holder?.name ?? holder?.address ?? 'A live node'} caches version ${live} of ${key}, ` +
+        `but ${newest}. The nodes would refuse an older version, and every later change would fail.`,
     );
   });
 }
@@ -147,11 +152,16 @@ export interface Unknown {
   readonly supply: string;
   /** True if a guess is written, which the operator must accept by name. */
   readonly guessed: boolean;
-  /** Present if something that users had may be missing. The verdict must then not suggest a complete recovery. */
+  /**
+   * Present if something that users had may be missing. The verdict must then not suggest a complete
+   * recovery.
+   */
   readonly mayBeMissing?: true;
 }
 
-/** Partitions remember past calls, so a query can list the services that were called but are not registered. */
+/**
+ * Partitions remember past calls, so a query can list the services that were called but are not registered.
+ */
 export const HOW_TO_SEE_SERVICES =
   '`restate services list` lists the registered services, and `restate sql "SELECT DISTINCT target_service_name FROM sys_invocation WHERE target_service_name NOT IN (SELECT name FROM sys_service)"` lists the services that were called but are not registered.';
 
@@ -172,7 +182,11 @@ function listUnknowns(
       code: 'FEATURES',
       guess: formatFeatures(nodes.nodes.features),
       what: 'features and locations of the nodes',
-      consequence: `The features are set to ${formatFeatures(nodes.nodes.features)}, ${stated.features ? 'as --features says' : 'the default of this Restate version'}. If the cluster had others, a call that is repeated with its idempotency key runs a second time. Replication across zones finds no zones.`,
+      consequence:
+        `The features are set to ${formatFeatures(nodes.nodes.features)}, ` +
+        `${stated.features ? 'as --features says' : 'the default of this Restate version'}. ` +
+        'If the cluster had others, a call that is repeated with its idempotency key runs a second time. ' +
+        'Replication across zones finds no zones.',
       supply: `${BACKUP}, or \`--features LIST\` (\`none\` for a cluster that was created before Restate 1.7)`,
       guessed: true,
     });
@@ -182,7 +196,9 @@ function listUnknowns(
       code: 'PARTITION_TABLE',
       guess: String(table.table.partitions.length),
       what: 'the partition table',
-      consequence: `The keys are divided equally among ${table.table.partitions.length} partitions, as Restate divides them. If the cluster had more partitions, services look for their state in the wrong one.`,
+      consequence:
+        `The keys are divided equally among ${table.table.partitions.length} partitions, as Restate ` +
+        'divides them. If the cluster had more partitions, services look for their state in the wrong one.',
       supply: `${BACKUP}, or \`--partitions N\``,
       guessed: true,
     });
@@ -191,7 +207,10 @@ function listUnknowns(
       code: 'SERVICES',
       what: 'services and deployments',
       consequence:
-        'No deployment is known, so calls fail until every deployment is registered again. Service state does not depend on the registration. Invocations that were under way stay pinned to the lost deployments and block their objects. The recovery lists them, each with its `restate invocations kill` command.',
+        'No deployment is known, so calls fail until every deployment is registered again. ' +
+        'Service state does not depend on the registration. ' +
+        'Invocations that were under way stay pinned to the lost deployments and block their objects. ' +
+        'The recovery lists them, each with its `restate invocations kill` command.',
       supply: `${BACKUP}, or registering each deployment`,
       guessed: false,
       mayBeMissing: true,
@@ -201,7 +220,9 @@ function listUnknowns(
     unknowns.push({
       code: 'SERVICES_SINCE_BACKUP',
       what: `services and deployments that were registered after ${schema.set.name}`,
-      consequence: `Calls to them fail until they are registered again. Service state does not depend on the registration. ${HOW_TO_SEE_SERVICES}`,
+      consequence:
+        'Calls to them fail until they are registered again. ' +
+        `Service state does not depend on the registration. ${HOW_TO_SEE_SERVICES}`,
       supply: 'a newer backup, or registering each missing one again: `restate deployments register URL`',
       guessed: false,
       mayBeMissing: true,
@@ -220,7 +241,8 @@ function listUnknowns(
       code: 'PARTITION_HOLDERS',
       what: 'which nodes hold the state of a partition',
       consequence:
-        'A replica that is placed on a node without that state must read the whole log. That is impossible if the log was trimmed and there is no snapshot repository.',
+        'A replica that is placed on a node without that state must read the whole log. ' +
+        'That is impossible if the log was trimmed and there is no snapshot repository.',
       supply: `${BACKUP}, or \`dataDir\` of each node in the configuration`,
       guessed: true,
     });
@@ -257,9 +279,9 @@ export function rebuildNodes(evidence: SetEvidence, identity: ClusterIdentity | 
 }
 
 /**
- * Finds the nodes that joined after an old configuration was written. They may hold the only copies of some records, so
- * leaving them out would end a log before acknowledged records. A node that holds nothing may be new, and joins by
- * itself.
+ * Finds the nodes that joined after an old configuration was written. They may hold the only copies of some
+ * records, so leaving them out would end a log before acknowledged records. A node that holds nothing may be
+ * new, and joins by itself.
  */
 function joinedSince(evidence: SetEvidence, { nodes: known, removedIds = [] }: NodesConfiguration) {
   const observed = evidence.observed.filter(({ address }) => {
@@ -287,6 +309,7 @@ function makeNodes(evidence: SetEvidence, identity: ClusterIdentity | undefined)
 
 function unknownFingerprint(name: string): Problem {
   return contradiction(
-    `The fingerprint of cluster ${name} is unknown. It is stored in the \`.cluster-marker\` of every node's directory. Give \`--data-dir\`, or \`cluster.fingerprint\` in the configuration.`,
+    `The fingerprint of cluster ${name} is unknown. It is stored in the \`.cluster-marker\` of every ` +
+      "node's directory. Give `--data-dir`, or `cluster.fingerprint` in the configuration.",
   );
 }

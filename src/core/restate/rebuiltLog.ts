@@ -32,8 +32,8 @@ export interface LogEvidence {
   /** Nodes that kept running when the registers were lost, and still have them cached. */
   readonly living: ReadonlySet<number>;
   /**
-   * The shape assumed for a loglet that no register describes: all log-servers, and the replication that the operator
-   * stated.
+   * The shape assumed for a loglet that no register describes: all log-servers, and the replication that the
+   * operator stated.
    */
   readonly otherwise: LogletShape;
   readonly sequencers: ReadonlyMap<bigint, NodeIncarnation>;
@@ -61,8 +61,8 @@ export interface RebuiltLog {
   readonly verdict: Verdict;
   readonly segments: readonly RebuiltSegment[];
   /**
-   * Loglets that the chain omits. An empty one would share its base with the next, and a trimmed one has no records
-   * left.
+   * Loglets that the chain omits. An empty one would share its base with the next, and a trimmed one has no
+   * records left.
    */
   readonly dropped: readonly { readonly logletId: bigint; readonly because: 'empty' | 'trimmed' }[];
   readonly last: 'active' | 'sealed' | 'undecided' | 'sealed in the chain' | 'unknown';
@@ -75,8 +75,8 @@ export interface RebuiltLog {
   /** Present if the log is shortened and its surviving records were read. */
   readonly application?: ApplicationLoss;
   /**
-   * The LSNs [from, to) that the surviving nodes lack. `history` is the history of the record archive that supplies
-   * them, and `logletId` is the new loglet that receives them.
+   * The LSNs [from, to) that the surviving nodes lack. `history` is the history of the record archive that
+   * supplies them, and `logletId` is the new loglet that receives them.
    */
   readonly archived?: {
     readonly logletId: bigint;
@@ -84,7 +84,10 @@ export interface RebuiltLog {
     readonly from: bigint;
     readonly to: bigint;
   };
-  /** The loglet after the cut: `count` records that use up sequence numbers, then one probe for each partition. */
+  /**
+   * The loglet after the cut: `count` records that use up sequence numbers, then one probe for each
+   * partition.
+   */
   readonly fillers?: { readonly logletId: bigint; readonly count: bigint };
   /** How many segments the register did not have. */
   readonly completed: number;
@@ -107,20 +110,23 @@ export interface LogletStatus {
   readonly answering: readonly ServerId[];
   readonly sealedOn: readonly ServerId[];
   /**
-   * `sealed` means sealed on a seal quorum. `active` means open on a write quorum, so the loglet cannot have a
-   * successor.
+   * `sealed` means sealed on a seal quorum. `active` means open on a write quorum, so the loglet cannot have
+   * a successor.
    */
   readonly state: 'active' | 'sealed' | 'undecided';
   readonly bounds: TailBounds;
   /** The highest local tail. It may over-report, and a forced seal would keep everything below it. */
   readonly highestLocal: bigint;
   readonly trimPoint: bigint;
-  /** Sets of unreachable nodes, each of which would form a seal quorum together with the nodes that answered. */
+  /**
+   * Sets of unreachable nodes, each of which would form a seal quorum together with the nodes that answered.
+   */
   readonly wouldSettle: readonly (readonly ServerId[])[];
 }
 
 /**
- * Evaluates the answers of a loglet's nodeset against the loglet's own quorums (Bifrost's write quorum and f-majority).
+ * Evaluates the answers of a loglet's nodeset against the loglet's own quorums (Bifrost's write quorum and
+ * f-majority).
  */
 export function assessLoglet(
   answers: readonly LogletAnswer[],
@@ -157,7 +163,10 @@ export function assessLoglet(
   };
 }
 
-/** Whether the unreachable nodes contain a write quorum, and so could hold records that no answering node has seen. */
+/**
+ * Whether the unreachable nodes contain a write quorum, and so could hold records that no answering node has
+ * seen.
+ */
 export function silentCouldHold(
   answering: ReadonlySet<number>,
   shape: LogletShape,
@@ -169,9 +178,10 @@ export function silentCouldHold(
 }
 
 /**
- * An answer about a loglet whose records are scattered: each is stored on some commit quorum, not on the whole nodeset.
- * `localTail` is therefore only a high-water mark. It says nothing about the records below it, and may be above every
- * acknowledged record. All records below the known global tail were acknowledged, but that tail lags.
+ * An answer about a loglet whose records are scattered: each is stored on some commit quorum, not on the
+ * whole nodeset. `localTail` is therefore only a high-water mark. It says nothing about the records below it,
+ * and may be above every acknowledged record. All records below the known global tail were acknowledged, but
+ * that tail lags.
  */
 export interface ScatteredAnswer {
   readonly serverId: ServerId;
@@ -181,7 +191,10 @@ export interface ScatteredAnswer {
   readonly knownTail: Position;
   /** The last position that was trimmed away. */
   readonly trimPoint: Position;
-  /** The records that the server holds, if they were requested. Otherwise it may hold any record below `localTail`. */
+  /**
+   * The records that the server holds, if they were requested. Otherwise it may hold any record below
+   * `localTail`.
+   */
   readonly records?: readonly Interval[];
 }
 
@@ -190,28 +203,28 @@ interface TailBounds {
   /** The highest tail that any copy was told. No successful seal ended the loglet below this position. */
   readonly told: Position;
   /**
-   * Every record below it was acknowledged or was completed by a seal, possibly one that lost the race to update the
-   * chain.
+   * Every record below it was acknowledged or was completed by a seal, possibly one that lost the race to
+   * update the chain.
    */
   readonly committed: Position;
   /** An upper bound (exclusive) on the records that some copy holds and that may have been acknowledged. */
   readonly reachable: Position;
   /**
-   * No record at or above it was acknowledged. It is `undefined` if the unreachable members alone could hold such a
-   * record.
+   * No record at or above it was acknowledged. It is `undefined` if the unreachable members alone could hold
+   * such a record.
    */
   readonly highest: Position | undefined;
 }
 
 /**
- * Computes the bounds on a loglet's tail. `first` is the loglet's first position. If the loglet was sealed on a seal
- * quorum, its tail lies between `told` and `highest`.
+ * Computes the bounds on a loglet's tail. `first` is the loglet's first position. If the loglet was sealed on
+ * a seal quorum, its tail lies between `told` and `highest`.
  *
- * A seal takes the highest local tail among its responders and completes the records below it. A record that no commit
- * quorum can hold is therefore not below the tail.
+ * A seal takes the highest local tail among its responders and completes the records below it. A record that
+ * no commit quorum can hold is therefore not below the tail.
  *
- * Even a record on a commit quorum may lie beyond the tail. If two seals run concurrently, the one that loses the
- * update of the chain has been observed to complete records beyond the winner's tail.
+ * Even a record on a commit quorum may lie beyond the tail. If two seals run concurrently, the one that loses
+ * the update of the chain has been observed to complete records beyond the winner's tail.
  */
 export function scatteredTail(
   system: QuorumSystem,
@@ -232,7 +245,8 @@ export function scatteredTail(
   const stored = ends.filter((end) => isOn([], end, surelyHolds)).at(-1) ?? first;
   const committed = largest(told, stored);
   const possible = largest(committed, ends.filter((end) => isOn(silent, end, mayHold)).at(-1) ?? first);
-  // The unreachable members may hold records that are missing from the answers, so a gap does not bound the tail.
+  // The unreachable members may hold records that are missing from the answers, so a gap does not bound the
+  // tail.
   if (containsCommitQuorum(system, new Set(silent)))
     return { told, committed, reachable: possible, highest: undefined };
   const highest = largest(committed, smallest(possible, firstGap(copies, told, ends)));

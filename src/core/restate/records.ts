@@ -45,7 +45,10 @@ export interface RecordContent {
   readonly invocations: readonly NamedInvocation[];
 }
 
-/** A partition stops permanently at a record that it cannot decode, so records are written only to versions known to read them. */
+/**
+ * A partition stops permanently at a record that it cannot decode, so records are written only to versions
+ * known to read them.
+ */
 export function readsOurRecords(version: string | undefined): boolean {
   return version !== undefined && /^1\.[78]\./.test(version);
 }

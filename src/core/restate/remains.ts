@@ -2,7 +2,9 @@
 export interface NodeContents {
   readonly name: string;
   readonly address: string;
-  /** Whether it answered as a log-server. Other nodes never hold records, so their empty disks show no loss. */
+  /**
+   * Whether it answered as a log-server. Other nodes never hold records, so their empty disks show no loss.
+   */
   readonly isLogServer: boolean;
   /** `unknown`: neither the node nor its directory could be examined. */
   readonly holds: 'nothing' | 'this cluster' | 'another cluster' | 'unknown';
@@ -13,9 +15,15 @@ export interface NodeContents {
 export interface OtherCluster {
   readonly fingerprint: bigint;
   readonly name: string;
-  /** False only if its running nodes show that no service was ever registered, so that no call can have been accepted. */
+  /**
+   * False only if its running nodes show that no service was ever registered, so that no call can have been
+   * accepted.
+   */
   readonly mayHaveWork: boolean;
-  /** The node's log-store may predate this cluster, as it does if only the metadata was lost before provisioning. */
+  /**
+   * The node's log-store may predate this cluster, as it does if only the metadata was lost before
+   * provisioning.
+   */
   readonly mayHaveOldRecords: boolean;
   /** Whether an operator runs it on purpose: it was restored, or it has both services and backups. */
   readonly isInUse: boolean;
@@ -33,7 +41,10 @@ export interface Remains {
   readonly hadRecords: boolean;
   /** The logs that end before a record that the repository knows of. */
   readonly shortLogs: readonly number[];
-  /** Whether a surviving metadata store has marked every log-server as `data-loss`. Such nodes exit when they start. */
+  /**
+   * Whether a surviving metadata store has marked every log-server as `data-loss`. Such nodes exit when they
+   * start.
+   */
   readonly isMarkedLost: boolean;
 }
 
@@ -45,7 +56,10 @@ export interface Remains {
  */
 export type LossKind = 'empty' | 'provisioned' | 'marked' | 'short';
 
-/** Decides whether the nodes have lost records that the repository knows of. Unreachable nodes alone never show that. */
+/**
+ * Decides whether the nodes have lost records that the repository knows of. Unreachable nodes alone never
+ * show that.
+ */
 export function judgeRemains(remains: Remains): LossKind | undefined {
   const { nodes, hadRecords, shortLogs, isMarkedLost, clusterName } = remains;
   if (!hadRecords) return undefined;
@@ -63,7 +77,9 @@ export function judgeRemains(remains: Remains): LossKind | undefined {
   return logServers.some(({ holds }) => holds === 'nothing') ? 'empty' : undefined;
 }
 
-/** A renamed node also starts empty, but its old data is then likely to be in the directory of its old name. */
+/**
+ * A renamed node also starts empty, but its old data is then likely to be in the directory of its old name.
+ */
 function isAccidental(other: OtherCluster, clusterName: string): boolean {
   const { name, isInUse, mayHaveOldRecords, renamedTo } = other;
   return name === clusterName && !isInUse && !mayHaveOldRecords && renamedTo === undefined;

@@ -3,9 +3,9 @@ import type { RebuiltLog, RebuiltSegment } from './rebuiltLog.ts';
 import { type Chains, listLoglets, type Segment } from './values.ts';
 
 /**
- * Lists the loglets that the cluster may be unable to complete because their sequencer is a guess. Before a record on
- * less than a write quorum is read, Bifrost's tail repair copies it in the name of the sequencer in the chain. A
- * log-server that knows another sequencer refuses the copy, and the log stalls.
+ * Lists the loglets that the cluster may be unable to complete because their sequencer is a guess. Before a
+ * record on less than a write quorum is read, Bifrost's tail repair copies it in the name of the sequencer in
+ * the chain. A log-server that knows another sequencer refuses the copy, and the log stalls.
  */
 export function guessedSequencers(logs: readonly RebuiltLog[]): bigint[] {
   return logs.flatMap(({ segments }) =>
@@ -22,11 +22,12 @@ function isToComplete({ observed }: RebuiltSegment): boolean {
 }
 
 /**
- * Finds the loglets whose sequencer in the chain must be corrected: several log-servers know the same sequencer, and
- * none knows the guessed one.
+ * Finds the loglets whose sequencer in the chain must be corrected: several log-servers know the same
+ * sequencer, and none knows the guessed one.
  *
- * If only one log-server knows a sequencer, that log-server holds all the records, so the tail repair sends it none.
- * The other log-servers accept the guessed sequencer and then refuse any other, so a correction would block the repair.
+ * If only one log-server knows a sequencer, that log-server holds all the records, so the tail repair sends
+ * it none. The other log-servers accept the guessed sequencer and then refuse any other, so a correction
+ * would block the repair.
  */
 export function sequencersToCorrect(
   chains: Chains,
@@ -62,7 +63,10 @@ export function withSequencers(
   );
 }
 
-/** Whether these loglets have the same sequencers in `a` and `b`. A loglet that only one of them lists is ignored. */
+/**
+ * Whether these loglets have the same sequencers in `a` and `b`. A loglet that only one of them lists is
+ * ignored.
+ */
 export function sameSequencers(a: Chains, b: Chains, loglets: ReadonlySet<bigint>): boolean {
   const before = new Map(listLoglets(a).map(({ logletId, sequencer }) => [logletId, sequencer]));
   return listLoglets(b).every(({ logletId, sequencer }) => {

@@ -43,7 +43,10 @@ export interface SetEvidence extends IdentityEvidence {
   readonly losses?: ReadonlyMap<number, MeasuredLoss>;
   /** The archived records that continue each shortened log after its surviving ones. */
   readonly archived?: ReadonlyMap<number, ArchivedTail>;
-  /** The features that the nodes' version gives a new cluster. Requested only if no nodes configuration survives. */
+  /**
+   * The features that the nodes' version gives a new cluster. Requested only if no nodes configuration
+   * survives.
+   */
   readonly defaultFeatures?: readonly string[];
   /** The operator's statements, and the time in seconds at which they were made. */
   readonly stated: {
@@ -51,7 +54,10 @@ export interface SetEvidence extends IdentityEvidence {
     readonly features?: readonly string[];
     readonly partitions?: number;
     readonly plannedAt?: number;
-    /** Present if the cluster continues without its unreachable nodes. It lists those declared lost, by name or id. */
+    /**
+     * Present if the cluster continues without its unreachable nodes. It lists those declared lost, by name
+     * or id.
+     */
     readonly lost?: readonly string[];
   };
 }
@@ -77,8 +83,8 @@ export function heldSpans({ base, logletId }: Loglet, copies: readonly StoredLog
 }
 
 /**
- * The value to write to a register. A `copy` is written byte for byte. The other kinds are built, on top of `base` if
- * present.
+ * The value to write to a register. A `copy` is written byte for byte. The other kinds are built, on top of
+ * `base` if present.
  */
 export type Content =
   | { readonly kind: 'copy'; readonly value: RegisterValue }
@@ -105,8 +111,8 @@ export type Content =
       readonly base?: RegisterValue;
       readonly epoch: PartitionEpoch;
       /**
-       * The operator's reason for freezing the election, if it was frozen. `epoch` lifts the freeze, so that a leader
-       * can be elected.
+       * The operator's reason for freezing the election, if it was frozen. `epoch` lifts the freeze, so that
+       * a leader can be elected.
        */
       readonly liftedFreeze?: string;
     };
@@ -135,7 +141,8 @@ export function asMade(
 }
 
 /**
- * Builds a partition's register from this epoch and the register's newest copy, which supplies the operator's policies.
+ * Builds a partition's register from this epoch and the register's newest copy, which supplies the operator's
+ * policies.
  */
 export function asEpoch(
   { sets }: SetEvidence,
@@ -143,8 +150,8 @@ export function asEpoch(
   from: string,
 ): RebuiltRegister {
   const key = `${EPOCH_PREFIX}${epoch.partitionId}`;
-  // Live nodes write epochs into an emptied store without any policy. The versions of those epochs do not show how
-  // recent they are.
+  // Live nodes write epochs into an emptied store without any policy. The versions of those epochs do not
+  // show how recent they are.
   const isBegunAnew = ({ source, registers }: FoundSet): boolean =>
     source === 'store' && [...registers.keys()].every((name) => name.startsWith(EPOCH_PREFIX));
   const copy =
@@ -162,7 +169,10 @@ export function asEpoch(
   return { key, version: epoch.version, content, from };
 }
 
-/** The elections that these registers unfreeze. A recovery freezes them again once each partition has a leader. */
+/**
+ * The elections that these registers unfreeze. A recovery freezes them again once each partition has a
+ * leader.
+ */
 export function findLiftedFreezes(
   registers: readonly RebuiltRegister[],
 ): { partitionId: number; reason: string }[] {
@@ -174,8 +184,8 @@ export function findLiftedFreezes(
 }
 
 /**
- * `live` is the highest version in a live node's cache or in the store. `any` is the highest in any copy, including
- * backups.
+ * `live` is the highest version in a live node's cache or in the store. `any` is the highest in any copy,
+ * including backups.
  */
 export function versionsSeen(
   { sets, observed }: SetEvidence,
@@ -191,15 +201,17 @@ export function versionsSeen(
 }
 
 /**
- * Whether a live node or the store holds exactly this version, so that writing the copy back changes nothing for them.
+ * Whether a live node or the store holds exactly this version, so that writing the copy back changes nothing
+ * for them.
  */
 export function isLive(evidence: SetEvidence, key: string, { value }: FoundRegister): boolean {
   return versionsSeen(evidence, key).live === value.version;
 }
 
 /**
- * Identifies the node at an address. It prefers the id that the node or its directory reports, then the name, and then
- * the address. The address comes last because a node may return at another address, and another node may take this one.
+ * Identifies the node at an address. It prefers the id that the node or its directory reports, then the name,
+ * and then the address. The address comes last because a node may return at another address, and another node
+ * may take this one.
  */
 export function nodeIdAt(
   { observed }: SetEvidence,

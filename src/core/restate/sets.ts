@@ -4,7 +4,10 @@ import type { Chains, NodesConfiguration, PartitionEpoch, PartitionTable } from 
 
 /** Registers that were found together, with their decoded values. */
 export interface FoundSet {
-  /** `store` is the MetaStore being repaired, `cache` is a live node's cache, and `backup` is a vlog-dr backup. */
+  /**
+   * `store` is the MetaStore being repaired, `cache` is a live node's cache, and `backup` is a vlog-dr
+   * backup.
+   */
   readonly source: 'store' | 'cache' | 'backup';
   /** The source, for display, such as `the cache of n1`. */
   readonly name: string;
@@ -21,7 +24,9 @@ export interface FoundRegister {
   readonly value: RegisterValue;
 }
 
-/** Returns the newest copy of a register. Among equal versions it prefers the store, then a live node's cache. */
+/**
+ * Returns the newest copy of a register. Among equal versions it prefers the store, then a live node's cache.
+ */
 export function newestCopy(key: string, sets: readonly FoundSet[]): FoundRegister | undefined {
   const order = ['store', 'cache', 'backup'];
   const copies = sets.flatMap((set) => {
@@ -41,9 +46,9 @@ const HIGHEST_VERSION = 0xffff_ffff - FIRST_GUESS;
 const LIFT = 1_000;
 
 /**
- * The starting value for versions and epochs whose last value is unknown. A constant would not work, because the
- * previous recovery would have started from the same constant, and the cluster has advanced since. The planning time in
- * seconds is above any value that the cluster can have reached after an earlier recovery.
+ * The starting value for versions and epochs whose last value is unknown. A constant would not work, because
+ * the previous recovery would have started from the same constant, and the cluster has advanced since. The
+ * planning time in seconds is above any value that the cluster can have reached after an earlier recovery.
  */
 export function guessedVersion(plannedAt: number | undefined): number {
   return Math.min(HIGHEST_VERSION, Math.max(FIRST_GUESS, plannedAt ?? 0));
@@ -52,9 +57,9 @@ export function guessedVersion(plannedAt: number | undefined): number {
 /**
  * Returns a version above `seen` and above any value that the version may have reached since.
  *
- * If the clock is ahead of `seen`, the result does not exceed the clock, because the next recovery has only the clock
- * from which to derive a higher version. Partitions permanently keep the highest version that they have seen. If that
- * recovery wrote a lower one, calls would go to a former leader.
+ * If the clock is ahead of `seen`, the result does not exceed the clock, because the next recovery has only
+ * the clock from which to derive a higher version. Partitions permanently keep the highest version that they
+ * have seen. If that recovery wrote a lower one, calls would go to a former leader.
  */
 export function versionAbove(seen: number, guessed: number): number {
   return seen < guessed ? guessed : seen + LIFT;

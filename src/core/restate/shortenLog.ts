@@ -14,13 +14,15 @@ export interface Survivors {
   readonly nodes: readonly ClusterNode[];
   /** The replication of new segments and of partitions. */
   readonly replication: Replication;
-  /** The number of probes, one for each partition. It is zero if fillers cannot be written to this cluster. */
+  /**
+   * The number of probes, one for each partition. It is zero if fillers cannot be written to this cluster.
+   */
   readonly probes: number;
 }
 
 /**
- * Ends a log where its partition can read no further. A loglet of archived records follows if the archive continues the
- * log from there, then a loglet of fillers, and then the segment for new records.
+ * Ends a log where its partition can read no further. A loglet of archived records follows if the archive
+ * continues the log from there, then a loglet of fillers, and then the segment for new records.
  */
 export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const { evidence, left, lost, nodes, replication, probes } = survivors;
@@ -52,8 +54,8 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
   const segments: RebuiltSegment[] = retained.map((one, index) =>
     index === retained.length - 1 ? { ...one, end: cut } : one,
   );
-  // Name a lost node as the sequencer of the loglets that the recovery writes. A live sequencer would consider them
-  // empty.
+  // Name a lost node as the sequencer of the loglets that the recovery writes. A live sequencer would
+  // consider them empty.
   const lostNode = nodes.find(({ id }) => lost.has(id));
   if (archived !== undefined)
     segments.push({ segment: loglet(firstUnused, cut, lostNode), end, from: 'archive' });
@@ -86,22 +88,30 @@ function describeCut(survivors: Survivors, logId: number, end: bigint): Problem 
   const applied = appliedBy(survivors, logId);
   const state =
     applied === 0n
-      ? 'no surviving node reports a state. If the recovery finds an old state or a snapshot with later records, it uses that and less is lost'
+      ? 'no surviving node reports a state. ' +
+        'If the recovery finds an old state or a snapshot with later records, it uses that and less is lost'
       : `a surviving replica has applied every record below ${applied + 1n}`;
   const archived = (survivors.evidence.replicas ?? []).some(
     ({ partitionId, archivedLsn = 0n }) => partitionId === logId && archivedLsn >= end,
   );
   const snapshot = archived
-    ? ` The newest snapshot of partition ${logId} contains some of the lost work. Move the partition's snapshots aside before you add a node, or that node starts with a different state.`
+    ? ` The newest snapshot of partition ${logId} contains some of the lost work. Move the partition's ` +
+      'snapshots aside before you add a node, or that node starts with a different state.'
     : '';
   return {
     weighs: 'loss',
     logId,
-    message: `Log ${logId} continues at ${end}. Records that were acknowledged at or after this position are lost, because only the lost nodes had them or an earlier record. For partition ${logId}, ${state}.${snapshot}`,
+    message:
+      `Log ${logId} continues at ${end}. Records that were acknowledged at or after this ` +
+      'position are lost, because only the lost nodes had them or an earlier record. ' +
+      `For partition ${logId}, ${state}.${snapshot}`,
   };
 }
 
-/** The highest LSN that the partition has applied on a surviving node, or 0 if no surviving node has its state. */
+/**
+ * The highest LSN that the partition has applied on a surviving node, or 0 if no surviving node has its
+ * state.
+ */
 export function appliedBy({ evidence, lost }: Survivors, partitionId: number): bigint {
   const own = (evidence.replicas ?? []).filter(
     (one) => one.partitionId === partitionId && !lost.has(one.node.id),
@@ -110,8 +120,8 @@ export function appliedBy({ evidence, lost }: Survivors, partitionId: number): b
 }
 
 /**
- * Returns the surviving nodes whose partition state can replay the log up to `end`. A state that would need a lost
- * record cannot.
+ * Returns the surviving nodes whose partition state can replay the log up to `end`. A state that would need a
+ * lost record cannot.
  */
 export function findHolders(survivors: Survivors, log: RebuiltLog, end = 0n): number[] {
   const stored = listStored(survivors, log.logId);
@@ -133,8 +143,8 @@ function existing(stored: readonly StoredLoglet[]): number[] {
 }
 
 /**
- * Returns the first LSN from `next` on that no surviving node holds or serves to readers. A node serves the records of
- * the last loglet only up to the tail that it was told is acknowledged.
+ * Returns the first LSN from `next` on that no surviving node holds or serves to readers. A node serves the
+ * records of the last loglet only up to the tail that it was told is acknowledged.
  */
 function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly StoredLoglet[]): bigint {
   let at = next;
@@ -146,7 +156,8 @@ function readableUntil({ segments }: RebuiltLog, next: bigint, stored: readonly 
     const held = union(heldSpans(segment, copies)).find(({ from, to }) => from <= start && start < to);
     at = largest(at, smallest(held?.to ?? start, segment.base + reported - 1n));
     if (end === undefined || at < end) return at;
-    // A seal that lost a race may have completed records beyond the end. They do not belong to the next segment.
+    // A seal that lost a race may have completed records beyond the end. They do not belong to the next
+    // segment.
     at = end;
   }
   return at;

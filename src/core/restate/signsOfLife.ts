@@ -6,8 +6,10 @@ export interface SignOfLife {
   readonly nodeId: number;
   /**
    * - `relayed`: it answered a query that a reachable node passed on.
-   * - `gossip`: a reachable node's failure detector has reported it alive for longer than the detector needs to notice a crash.
-   * - `tail`: a log grows that the reachable nodes could not write alone. This proves only that some unreachable node of its nodeset runs.
+   * - `gossip`: a reachable node's failure detector has reported it alive for longer than the detector needs
+   *   to notice a crash.
+   * - `tail`: a log grows that the reachable nodes could not write alone. This proves only that some
+   *   unreachable node of its nodeset runs.
    */
   readonly sign: 'relayed' | 'gossip' | 'tail' | AccessFailure;
 }
@@ -24,7 +26,10 @@ export function describeSign({ sign }: SignOfLife): string {
   return DESCRIPTIONS[sign];
 }
 
-/** Whether the sign shows that the node takes part in the cluster. A rejected connection shows only that a process listens. */
+/**
+ * Whether the sign shows that the node takes part in the cluster. A rejected connection shows only that a
+ * process listens.
+ */
 export function showsParticipation({ sign }: SignOfLife): boolean {
   return sign !== 'credentials' && sign !== 'tls';
 }
@@ -34,6 +39,9 @@ export function objectToGivingUp(nodes: readonly ClusterNode[], signs: readonly 
   return nodes.flatMap(({ id, name, address }) => {
     const sign = signs.find(({ nodeId }) => nodeId === id);
     if (sign === undefined) return [];
-    return `${name} cannot be given up, because ${describeSign(sign)}. Make ${address} reachable from this machine (\`vlog-dr doctor\` shows why it is not), or stop the node first.`;
+    return (
+      `${name} cannot be given up, because ${describeSign(sign)}. Make ${address} reachable from ` +
+      'this machine (`vlog-dr doctor` shows why it is not), or stop the node first.'
+    );
   });
 }

@@ -1,8 +1,8 @@
 import type { Change, Replayed } from './objectHistory.ts';
 
 /**
- * The operator's description of the changes that did the damage. A change must meet every criterion that is given.
- * Without any, the damage is the first change of each object after the restored moment.
+ * The operator's description of the changes that did the damage. A change must meet every criterion that is
+ * given. Without any, the damage is the first change of each object after the restored moment.
  */
 export interface DamageCriteria {
   readonly handlers: readonly string[];
@@ -35,7 +35,9 @@ export interface Diagnosis {
   readonly others: readonly Change[];
 }
 
-/** Decides what restoring an object would undo. `current` is the version of its state in the running cluster. */
+/**
+ * Decides what restoring an object would undo. `current` is the version of its state in the running cluster.
+ */
 export function diagnoseObject(replayed: Replayed, current: string, criteria: DamageCriteria): Diagnosis {
   const isDamage = (change: Change, index: number): boolean =>
     hasCriteria(criteria) ? matchesCriteria(change, criteria) : index === 0;
@@ -55,11 +57,12 @@ export const OUTCOMES = ['restored', 'changed', 'pending', 'rejected'] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
 /**
- * Decides what became of a conditional write from version `before` to version `after`. Restate acknowledges such a write
- * as soon as it is in the log, and later ignores it if the object no longer has the version `before`.
+ * Decides what became of a conditional write from version `before` to version `after`. Restate acknowledges
+ * such a write as soon as it is in the log, and later ignores it if the object no longer has the version
+ * `before`.
  *
- * A third version does not show whether the write was ignored, or was applied and followed by a call. The write counts
- * as applied only if the records since `before` was read show that nothing came ahead of it.
+ * A third version does not show whether the write was ignored, or was applied and followed by a call. The
+ * write counts as applied only if the records since `before` was read show that nothing came ahead of it.
  */
 export function judgeWrite(
   { before, after, found }: Readonly<Record<'before' | 'after' | 'found', string>>,

@@ -12,8 +12,8 @@ export const RULES = 'rule_book';
 export const EPOCH_PREFIX = 'pp_epoch_';
 
 /**
- * Sorts registers into the order for filling an empty store. Epochs come first: a node that learns of a partition
- * before its epoch creates a new epoch, and the mismatch crashes other nodes.
+ * Sorts registers into the order for filling an empty store. Epochs come first: a node that learns of a
+ * partition before its epoch creates a new epoch, and the mismatch crashes other nodes.
  */
 export function inFillOrder(set: RegisterSet): (readonly [string, RegisterValue])[] {
   const last = [CHAINS, PARTITIONS, NODES];
@@ -21,7 +21,10 @@ export function inFillOrder(set: RegisterSet): (readonly [string, RegisterValue]
   return [...set].sort(([one], [other]) => rank(one) - rank(other) || (one < other ? -1 : 1));
 }
 
-/** A value as Restate writes it, decoded without knowing its shape. Whole numbers are bigint: some are beyond 2^53. */
+/**
+ * A value as Restate writes it, decoded without knowing its shape. Whole numbers are bigint: some are beyond
+ * 2^53.
+ */
 export type Value =
   | null
   | boolean
@@ -130,9 +133,14 @@ export function lastReplicated(segments: readonly Segment[]): Loglet | undefined
 export interface Chains {
   readonly version: number;
   readonly logs: ReadonlyMap<number, readonly Segment[]>;
-  /** The replication of new segments. It has its usual value even while a restore point withholds new segments. */
+  /**
+   * The replication of new segments. It has its usual value even while a restore point withholds new
+   * segments.
+   */
   readonly defaultReplication?: Replication;
-  /** Present while no log can get a new segment, because a restore point is being created or was interrupted. */
+  /**
+   * Present while no log can get a new segment, because a restore point is being created or was interrupted.
+   */
   readonly isWithheld?: true;
 }
 

@@ -7,8 +7,8 @@ import { showsParticipation } from './signsOfLife.ts';
 import type { ClusterNode, Segment } from './values.ts';
 
 /**
- * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` in two cases: the kind of
- * loglet has no log-servers, or the answer depends on running nodes that this machine cannot reach.
+ * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` in two cases: the
+ * kind of loglet has no log-servers, or the answer depends on running nodes that this machine cannot reach.
  */
 export function judgeAppends(
   { last, segments }: RebuiltLog,
@@ -29,8 +29,8 @@ export function judgeAppends(
 }
 
 /**
- * Whether a node should join the built-in metadata store and has not. A node that once started under an id that was then removed
- * keeps trying to join under that id, until its metadata directory is replaced.
+ * Whether a node should join the built-in metadata store and has not. A node that once started under an id
+ * that was then removed keeps trying to join under that id, until its metadata directory is replaced.
  */
 export function awaitsMembership(
   { node, metadataServer }: NodeIdent,
@@ -64,9 +64,10 @@ export interface StalledReplica {
 }
 
 /**
- * Judges the replicas of running nodes from samples of their state, oldest first. A replica works if it has reached the position that
- * the most advanced replica had in the first sample, or if it has advanced. A single sample cannot show more: under load every
- * follower lags, and a stuck follower is still listed as active.
+ * Judges the replicas of running nodes from samples of their state, oldest first. A replica works if it has
+ * reached the position that the most advanced replica had in the first sample, or if it has advanced. A
+ * single sample cannot show more: under load every follower lags, and a stuck follower is still listed as
+ * active.
  */
 export function findStalledReplicas(
   partitions: readonly PartitionStatus[],

@@ -1,7 +1,10 @@
 import type { LogId } from '../../core/ids.ts';
 import type { Alarm, AlarmKind, FollowEvent } from './status.ts';
 
-/** The active alarms. Each is reported when it is raised and when it clears, but not when only its message changes. */
+/**
+ * The active alarms. Each is reported when it is raised and when it clears, but not when only its message
+ * changes.
+ */
 export class Alarms {
   readonly #standing = new Map<string, Alarm>();
   readonly #notify: (event: FollowEvent) => void;

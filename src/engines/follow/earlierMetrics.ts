@@ -4,7 +4,9 @@ import type { RegistersStatus } from './follow.ts';
 /** The state of a Restate cluster's backups, as its follower reports it. */
 type SetStatus = RegistersStatus & { readonly isBackedUp: boolean };
 
-/** The metrics that dda11f9d exported for Restate. Existing dashboards and alert rules still use these names. */
+/**
+ * The metrics that dda11f9d exported for Restate. Existing dashboards and alert rules still use these names.
+ */
 export function listSetMetrics(status: SetStatus, now: number): Metric[] {
   const single = (value: number) => [{ labels: {}, value }];
   const renamed = (name: string, successor: string, type: Metric['type'], samples: Metric['samples']) => ({

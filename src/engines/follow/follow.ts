@@ -22,7 +22,8 @@ export interface FollowStatus {
   /** The MetaStore's free space for registers. Absent if it was not checked. */
   readonly metaStoreRoom?: Room | 'enough';
   /**
-   * Whether the newest version of everything is in the repository, or has been missing for less than the grace period.
+   * Whether the newest version of everything is in the repository, or has been missing for less than the
+   * grace period.
    */
   readonly isBackedUp: boolean;
   /** Restate only. Restate keeps the chains of all logs in one register. */
@@ -46,7 +47,8 @@ export interface RegistersStatus {
 /** What `backup --follow` runs, for every engine. */
 export interface BackupFollower {
   /**
-   * Concurrent tasks also raise their alarms here, so that the status, the metrics and the final event include them.
+   * Concurrent tasks also raise their alarms here, so that the status, the metrics and the final event
+   * include them.
    */
   readonly alarms: Alarms;
   status(): FollowStatus;
@@ -55,14 +57,15 @@ export interface BackupFollower {
 }
 
 /**
- * The interval between polls for changed registers. It is at least `ms`, and at least the duration of the last poll
- * multiplied by `times`.
+ * The interval between polls for changed registers. It is at least `ms`, and at least the duration of the
+ * last poll multiplied by `times`.
  */
 const POLL = { ms: 50, times: 4 } as const;
 
 /**
- * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at a time,
- * and backs up new versions. A register is also checked as soon as its mark shows that it has changed.
+ * Follows every log of a cluster until it is told to stop. It checks every register periodically, several at
+ * a time, and backs up new versions. A register is also checked as soon as its mark shows that it has
+ * changed.
  */
 export class Follower implements BackupFollower {
   readonly alarms: Alarms;
@@ -179,7 +182,10 @@ export class Follower implements BackupFollower {
     this.alarms.raise('metaStoreDegraded', null, `The MetaStore is ${health}: ${reason}`);
   }
 
-  /** A log that only the repository knows has lost its register. It is followed too, so that it raises an alarm. */
+  /**
+   * A log that only the repository knows has lost its register. It is followed too, so that it raises an
+   * alarm.
+   */
   async #followKnown(): Promise<void> {
     if (this.#knowsRepository) return;
     try {
@@ -209,13 +215,17 @@ export class Follower implements BackupFollower {
   }
 }
 
-/** Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a rebuild now. */
+/**
+ * Records each log's safety margin: the losses that its last loglet can tolerate, and the verdict of a
+ * rebuild now.
+ */
 async function assessLogs(
   { cluster, snapshots, assess }: FollowDeps,
   guarantees: RepositoryGuarantees,
   statusOf: (logId: LogId) => LogStatus | undefined,
 ): Promise<void> {
-  // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects are locked.
+  // Reuse the probe from the follower's start. Each probe writes an object, which stays forever if objects
+  // are locked.
   const known = snapshots.through((repository) => withMethods(repository, { probe: async () => guarantees }));
   try {
     for (const { logId, margin, verdict } of await assess({ ...cluster, snapshots: known })) {

@@ -10,9 +10,9 @@ const RENEW_EVERY_MS = LOCK_LEAD_MS / 2;
 const RETRY_MS = 60_000;
 
 /**
- * Extends the locks of the newest backup until the signal is aborted. A follower writes nothing for an unchanged chain or
- * register set, so their locks would otherwise end while they are still the newest backup. Returns `undefined`
- * if the repository has no Object Lock.
+ * Extends the locks of the newest backup until the signal is aborted. A follower writes nothing for an
+ * unchanged chain or register set, so their locks would otherwise end while they are still the newest backup.
+ * Returns `undefined` if the repository has no Object Lock.
  */
 export function followLocks(
   connection: AnyConnection,

@@ -15,13 +15,18 @@ export interface TaskDeps {
 /** A recurring task of `backup --follow`. `round` and `failed` return the time until the next round. */
 export interface Task {
   round(): Promise<number>;
-  /** Reports a round that failed. `failures` counts the consecutive ones. Without it, a failure ends the loop. */
+  /**
+   * Reports a round that failed. `failures` counts the consecutive ones. Without it, a failure ends the loop.
+   */
   failed?(error: Failure, failures: number): number;
   /** Replaces the sleep between rounds, for a task that can be woken early. */
   pause?(ms: number): Promise<void>;
 }
 
-/** Runs the rounds of a task until the signal is aborted. A round that fails because of the abort is not reported. */
+/**
+ * Runs the rounds of a task until the signal is aborted. A round that fails because of the abort is not
+ * reported.
+ */
 export async function runTask(
   clock: Clock,
   signal: AbortSignal,

@@ -14,7 +14,10 @@ interface KeeperOptions {
 
 interface KeeperDeps extends TaskDeps {
   readonly points: RestorePoints;
-  /** The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is created. */
+  /**
+   * The `clusterKey` of the cluster. If it is not configured, it is taken from the first point that is
+   * created.
+   */
   readonly cluster?: string;
   readonly make: () => Promise<Omit<Extract<FollowEvent, { event: 'restorePoint' }>, 'event' | 'deleted'>>;
   /** Deletes the data that only deleted points of this cluster needed. */
@@ -52,7 +55,8 @@ export class PointKeeper {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, cluster, alarms } = this.#deps;
     const { everyMs, limits } = this.#options;
-    // The options are stored at once, because the first point may be hours away. A failure is reported by the first prune.
+    // The options are stored at once, because the first point may be hours away. A failure is reported by the
+    // first prune.
     if (cluster !== undefined) await ignorePortError(() => limits(cluster));
     const due = await this.#firstDue();
     signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
@@ -72,8 +76,8 @@ export class PointKeeper {
   }
 
   /**
-   * After a restart, continues the schedule from the newest point. A point dated in the future came from a clock that
-   * was ahead, and is ignored.
+   * After a restart, continues the schedule from the newest point. A point dated in the future came from a
+   * clock that was ahead, and is ignored.
    */
   async #firstDue(): Promise<number> {
     const { points, cluster, clock } = this.#deps;
@@ -90,8 +94,8 @@ export class PointKeeper {
   }
 
   /**
-   * A failure to delete old points only causes a warning: the new point is valid, and an account without permission to
-   * delete is a sensible setup.
+   * A failure to delete old points only causes a warning: the new point is valid, and an account without
+   * permission to delete is a sensible setup.
    */
   async #prune(newest: string): Promise<string[]> {
     const { points, reporter } = this.#deps;
@@ -125,7 +129,9 @@ export class PointKeeper {
   }
 }
 
-/** `refs` must be sorted oldest first. A named point was created deliberately, so it is never pruned. Pure. */
+/**
+ * `refs` must be sorted oldest first. A named point was created deliberately, so it is never pruned. Pure.
+ */
 export function prunablePoints(
   refs: readonly PointRef[],
   { keep, keepMs, now }: Pick<Limits, 'keep' | 'keepMs'> & { readonly now: number },

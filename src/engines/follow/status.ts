@@ -12,7 +12,10 @@ import { registersBackupSchema } from '../restate/backup/registerSets.ts';
 /** The follower's status of one log. */
 export interface LogStatus {
   readonly logId: LogId;
-  /** The newest snapshot known to be in the repository. Only one per log stays in memory, however many are written. */
+  /**
+   * The newest snapshot known to be in the repository. Only one per log stays in memory, however many are
+   * written.
+   */
   held?: SnapshotDocument | undefined;
   /** The version of the register when it was last read. */
   registerVersion?: number | undefined;
@@ -26,7 +29,8 @@ export interface LogStatus {
   reconstructed: number;
   failures: number;
   /**
-   * The number of server losses that makes the last loglet unsealable. `null` if no loss can, absent if not assessed.
+   * The number of server losses that makes the last loglet unsealable. `null` if no loss can, absent if not
+   * assessed.
    */
   margin?: number | null;
   /** The verdict of a rebuild if the MetaStore were lost now. */
@@ -37,7 +41,10 @@ export function newLogStatus(logId: LogId): LogStatus {
   return { logId, behind: 0, snapshots: 0, bytes: 0, gaps: 0, reconstructed: 0, failures: 0 };
 }
 
-/** Checks whether an error may clear by itself: a component failed or returned bad data. Any other error is a bug. */
+/**
+ * Checks whether an error may clear by itself: a component failed or returned bad data. Any other error is a
+ * bug.
+ */
 export function mayHeal(error: unknown): error is Error {
   if (isPortError(error)) return true;
   return (
@@ -127,7 +134,9 @@ export const followEventSchema = z.discriminatedUnion('event', [
     outcome: z.enum(['written', 'there']),
     /** The lower versions that were missing and have now been written. */
     added: z.array(z.number()),
-    /** The added versions that the MetaStore no longer had, and that were reconstructed from the LogServers. */
+    /**
+     * The added versions that the MetaStore no longer had, and that were reconstructed from the LogServers.
+     */
     reconstructed: z.array(z.number()),
     /** The lower versions that are no longer available. */
     gaps: z.array(z.number()),

@@ -9,8 +9,8 @@ import type { RegisterStore } from '../../log/registerStore.ts';
 /** The status that one configured member reports. It is read from that member alone, so it may be stale. */
 export interface MemberStatus extends MemberConfig {
   /**
-   * `serves` means that a linearizable read through the member succeeds. `alone` means that it answers but has no
-   * majority.
+   * `serves` means that a linearizable read through the member succeeds. `alone` means that it answers but
+   * has no majority.
    */
   readonly state: 'serves' | 'alone' | 'silent';
   /** The engine's own ids, as it writes them. */
@@ -19,14 +19,18 @@ export interface MemberStatus extends MemberConfig {
   readonly revision?: string;
   /** The peer addresses of the voting members, according to this member. */
   readonly peers: readonly string[];
-  /** `false` for a learner, which has the data but no vote. Its state is `alone`, even while the others serve. */
+  /**
+   * `false` for a learner, which has the data but no vote. Its state is `alone`, even while the others serve.
+   */
   readonly isVoter?: false;
   /** Present if the member runs on this machine and its process is known to have exited. */
   readonly ended?: true;
   readonly detail?: string;
 }
 
-/** A possible source of surviving data: a member that answers (by name), or a path that the operator gives. */
+/**
+ * A possible source of surviving data: a member that answers (by name), or a path that the operator gives.
+ */
 export interface SurvivorSource {
   readonly origin: 'member' | 'data directory' | 'snapshot';
   readonly name: string;
@@ -35,11 +39,13 @@ export interface SurvivorSource {
 export interface SurvivorCopy {
   readonly engine: 'etcd' | 'zookeeper' | 'file';
   readonly revision?: string;
-  /** The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged. */
+  /**
+   * The number of keys that vlog-dr does not manage. A cluster built from this survivor keeps them unchanged.
+   */
   readonly otherKeys: number;
   /**
-   * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built from this
-   * survivor.
+   * False if a register is damaged. The intact registers still serve as evidence, but no new cluster is built
+   * from this survivor.
    */
   readonly sound: boolean;
   /** Full sentences that say which parts cannot be used. */
@@ -51,7 +57,8 @@ export type SurvivorContents = SurvivorCopy & { readonly chains: readonly Chain[
 export type SurvivorSet = SurvivorCopy & { readonly registers: RegisterSet };
 
 /**
- * A new one-member cluster. It has a new token, so its members and those of an older cluster cannot join each other.
+ * A new one-member cluster. It has a new token, so its members and those of an older cluster cannot join each
+ * other.
  */
 export interface NewCluster {
   readonly runId: string;
@@ -76,13 +83,16 @@ export const startedMemberSchema = z.strictObject({ name: z.string(), movedTo: z
 export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
 
 /**
- * Manages the processes and data directories of a MetaStore's members, for recovery from a lost majority. It makes no
- * decisions. Every call is idempotent within a run, even after a crash partway through the call. It throws `PortError`
- * if a member misbehaves, and `DrError` if a path that the operator gave cannot be used.
+ * Manages the processes and data directories of a MetaStore's members, for recovery from a lost majority. It
+ * makes no decisions. Every call is idempotent within a run, even after a crash partway through the call. It
+ * throws `PortError` if a member misbehaves, and `DrError` if a path that the operator gave cannot be used.
  */
 export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorContents> {
   readonly kind: 'etcd' | 'zookeeper' | 'file';
-  /** Who starts and stops members. With `operator`, vlog-dr prints instructions and waits for them to take effect. */
+  /**
+   * Who starts and stops members. With `operator`, vlog-dr prints instructions and waits for them to take
+   * effect.
+   */
   readonly controlledBy: 'tool' | 'operator';
   readonly members: readonly MemberConfig[];
 
@@ -90,34 +100,34 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   observe(): Promise<readonly MemberStatus[]>;
 
   /**
-   * Finds survivors on this machine that the operator has not named. It looks in the data directories of these members,
-   * and in the copies saved by the last run that stopped before opening its cluster. Those copies matter because that
-   * run may already have moved the only survivor aside.
+   * Finds survivors on this machine that the operator has not named. It looks in the data directories of
+   * these members, and in the copies saved by the last run that stopped before opening its cluster. Those
+   * copies matter because that run may already have moved the only survivor aside.
    */
   leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
 
   /**
-   * Copies a survivor and reads the copy. The original is never opened. With `keep` the copy stays in that run's
-   * directory, and a later call of the run reads the same copy.
+   * Copies a survivor and reads the copy. The original is never opened. With `keep` the copy stays in that
+   * run's directory, and a later call of the run reads the same copy.
    */
   read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<Contents>;
 
   /**
-   * Starts the new cluster on loopback, where no client or other member can reach it, and passes its registers to
-   * `use`. It then saves the cluster to a file and stops it. `clusterId` is the engine's own id, which the cluster
-   * keeps after `open`.
+   * Starts the new cluster on loopback, where no client or other member can reach it, and passes its
+   * registers to `use`. It then saves the cluster to a file and stops it. `clusterId` is the engine's own id,
+   * which the cluster keeps after `open`.
    */
   isolated<T>(cluster: NewCluster, use: (registers: Registers) => Promise<T>): Promise<Isolated<T>>;
 
   /**
-   * Stops any process on this member's addresses, and starts the saved cluster there. The old data is moved, not
-   * deleted.
+   * Stops any process on this member's addresses, and starts the saved cluster there. The old data is moved,
+   * not deleted.
    */
   open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember>;
 
   /**
-   * Adds one member to the serving cluster. The member has no vote until it has caught up, so a wrong address cannot
-   * cost the quorum. Resolves once a linearizable read through the member succeeds.
+   * Adds one member to the serving cluster. The member has no vote until it has caught up, so a wrong address
+   * cannot cost the quorum. Resolves once a linearizable read through the member succeeds.
    */
   add(member: MemberConfig, to: Joined): Promise<StartedMember>;
 

@@ -98,7 +98,9 @@ function membersOf(
   if (members !== undefined && members.length > 0) return members;
   throw new DrError('E_CONFIG', {
     message: `${file} lists the client addresses of etcd, but not its members. Nothing was done.`,
-    hint: `Add \`metaStore.members\`, with the name, clientUrl (${endpoints.join(', ')}), peerUrl and dataDir of each member. See \`etcdctl member list\`.`,
+    hint:
+      `Add \`metaStore.members\`, with the name, clientUrl (${endpoints.join(', ')}), ` +
+      'peerUrl and dataDir of each member. See `etcdctl member list`.',
     context: { file },
   });
 }

@@ -39,7 +39,10 @@ const MARK = '.running.json';
 /** Earlier releases wrote these files too, so the server's key is `etcd` for every product. */
 const markSchema = z.object({ etcd: processIdentitySchema, tool: processIdentitySchema });
 
-/** Runs the server while `use` runs. It is recorded in a file, so that the next vlog-dr can stop it if this one is killed. */
+/**
+ * Runs the server while `use` runs. It is recorded in a file, so that the next vlog-dr can stop it if this
+ * one is killed.
+ */
 export async function withPrivateProcess<Ready, T>(
   clock: Clock,
   server: PrivateProcess<Ready>,

@@ -19,8 +19,8 @@ export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSour
 type Reading<Contents> = Pick<MetaStoreAdmin<unknown, Contents>, 'read' | 'leftHere'>;
 
 /**
- * Reads the members that answer but do not serve, the sources that the operator named, and the data found on this
- * machine. Only copies are opened.
+ * Reads the members that answer but do not serve, the sources that the operator named, and the data found on
+ * this machine. Only copies are opened.
  */
 export async function readSurvivors<Contents>(
   admin: Reading<Contents>,
@@ -40,8 +40,8 @@ export async function readSurvivors<Contents>(
 }
 
 /**
- * `unnamed` means that the source was found on this machine, not named by the operator. An unreachable member may hold
- * its lock while it waits for a majority; that is reported as a problem, not thrown.
+ * `unnamed` means that the source was found on this machine, not named by the operator. An unreachable member
+ * may hold its lock while it waits for a majority; that is reported as a problem, not thrown.
  */
 async function readSurvivor<Contents>(
   admin: Reading<Contents>,
@@ -100,9 +100,9 @@ function assertOneCluster(serving: readonly MemberStatus[]): void {
 }
 
 /**
- * Chooses the survivor from which a new cluster is built: the one with the newest registers, then the one with the
- * highest revision. Whatever it lacks comes from the other survivors, the nodes and the log-servers, so only the keys
- * of other etcd users depend on this choice.
+ * Chooses the survivor from which a new cluster is built: the one with the newest registers, then the one
+ * with the highest revision. Whatever it lacks comes from the other survivors, the nodes and the log-servers,
+ * so only the keys of other etcd users depend on this choice.
  */
 function chooseSet(survivors: readonly FoundSet[]): FoundSet | undefined {
   const usable = survivors.filter(({ contents }) => contents?.sound === true);

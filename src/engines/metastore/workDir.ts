@@ -11,7 +11,10 @@ export interface Run {
   readonly dir: string;
 }
 
-/** This marker shows that the run's cluster has served. From then on, the members' data is newer than the run's copies. */
+/**
+ * This marker shows that the run's cluster has served. From then on, the members' data is newer than the
+ * run's copies.
+ */
 const OPENED = 'opened';
 const SCRATCH = 'look-';
 
@@ -39,7 +42,8 @@ export class WorkDir {
   async withScratch<T>(name: string, use: (dir: string) => Promise<T>): Promise<T> {
     const dir = join(this.#dir, `${SCRATCH}${process.pid}-${name}`);
     await this.sweepOnce();
-    // A killed process may have left this directory behind, and in a container every process gets the same pid.
+    // A killed process may have left this directory behind, and in a container every process gets the same
+    // pid.
     await rm(dir, { recursive: true, force: true });
     try {
       return await use(dir);
@@ -65,8 +69,9 @@ export async function markOpened({ dir }: Run): Promise<void> {
 }
 
 /**
- * Stops a member and moves its data to `<data>.<run>.old`, once in each run. The marker `<name>.cleared` keeps a resumed run
- * from mistaking the new data for the old. Returns the location of the old data, if there was any.
+ * Stops a member and moves its data to `<data>.<run>.old`, once in each run. The marker `<name>.cleared`
+ * keeps a resumed run from mistaking the new data for the old. Returns the location of the old data, if there
+ * was any.
  */
 export async function clearMember(
   { runId, dir }: Run,

@@ -4,7 +4,10 @@ import type { BackedUpLoglet, RejectedEvidence } from '../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { Cluster } from './cluster.ts';
 
-/** Lists how far every loglet is backed up. The repository may fail in any way, which is returned as rejected evidence. */
+/**
+ * Lists how far every loglet is backed up. The repository may fail in any way, which is returned as rejected
+ * evidence.
+ */
 export async function readBackedUp({
   archive,
 }: Pick<Cluster, 'archive'>): Promise<{ loglets: BackedUpLoglet[]; rejected: RejectedEvidence[] }> {
@@ -18,8 +21,8 @@ export async function readBackedUp({
 }
 
 /**
- * Returns the position after the last entry of a loglet that the repository holds, or 0 if it holds none. Call it before
- * asking the stores, because entries may be appended and backed up in between.
+ * Returns the position after the last entry of a loglet that the repository holds, or 0 if it holds none.
+ * Call it before asking the stores, because entries may be appended and backed up in between.
  */
 export async function readBackedUpEnd(
   { archive }: Pick<Cluster, 'archive'>,

@@ -29,8 +29,8 @@ const UPLOADS = 4;
 const SEGMENTS = 4;
 
 /**
- * Backs up the entries of these logs, as far as they are determined. A failed log does not stop the other logs, and an
- * unreadable segment does not stop the other segments.
+ * Backs up the entries of these logs, as far as they are determined. A failed log does not stop the other
+ * logs, and an unreadable segment does not stop the other segments.
  */
 export async function backupData(
   { cluster, archive }: DataBackupDeps,
@@ -104,8 +104,8 @@ interface Wanted {
 }
 
 /**
- * Finds the range of each segment that this client itself observes to be determined. Nothing else is ever reported as
- * backed up.
+ * Finds the range of each segment that this client itself observes to be determined. Nothing else is ever
+ * reported as backed up.
  */
 async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> {
   const wanted: Wanted[] = [];
@@ -115,7 +115,8 @@ async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> 
     if (segment.kind === 'archive') continue;
     const final = await endIsFinal(ctx, chain, segment);
     const to = final && segment.end !== undefined ? segment.end : await determined(ctx, segment);
-    // The last segment is compared with its backup even if it seems empty, because it may have lost its entries.
+    // The last segment is compared with its backup even if it seems empty, because it may have lost its
+    // entries.
     if (from < to || segment.end === undefined)
       wanted.push({ segment, wanted: { from, to: largest(from, to) }, final });
   }
@@ -123,8 +124,8 @@ async function wantedSegments(ctx: LogContext, chain: Chain): Promise<Wanted[]> 
 }
 
 /**
- * Returns the position below which entries are determined: they were acknowledged, a commit quorum holds them, or a
- * store was told that they are committed. It never includes entries whose outcome is still open.
+ * Returns the position below which entries are determined: they were acknowledged, a commit quorum holds
+ * them, or a store was told that they are committed. It never includes entries whose outcome is still open.
  */
 async function determined(ctx: LogContext, segment: Segment): Promise<Position> {
   const loglet = openLoglet(segment, ctx.logServers);
@@ -178,7 +179,9 @@ function toResult(
     ...(conflicts.length > 0 && {
       problem: {
         code: 'E_CONTRADICTION',
-        message: `${conflicts.join(' ')} The servers may have been restored from an older copy. The earlier backup was not changed; run \`vlog-dr verify\`.`,
+        message:
+          `${conflicts.join(' ')} The servers may have been restored from an older copy. ` +
+          'The earlier backup was not changed; run `vlog-dr verify`.',
       },
     }),
   };
@@ -188,8 +191,8 @@ function toResult(
 export const logDataBackupSchema = z.object({
   logId: z.string(),
   /**
-   * `partly` means that no server returns the entries in `missing`, or that they contradict an earlier backup. `refused` means that nothing of this log was
-   * written, and `problem` gives the reason.
+   * `partly` means that no server returns the entries in `missing`, or that they contradict an earlier
+   * backup. `refused` means that nothing of this log was written, and `problem` gives the reason.
    */
   outcome: z.enum(['done', 'partly', 'refused']),
   /** The backup has no gaps from this position to `upTo`. */

@@ -36,11 +36,12 @@ export interface SegmentDone {
 }
 
 /**
- * Uploads the parts of a segment that the repository lacks: first the objects, each durable by itself, then the
- * manifest. If the backup is killed at any point, the next run finds the objects by name and resumes without sending
- * them again.
+ * Uploads the parts of a segment that the repository lacks: first the objects, each durable by itself, then
+ * the manifest. If the backup is killed at any point, the next run finds the objects by name and resumes
+ * without sending them again.
  *
- * The names alone do not show that the objects hold the entries which the servers have now, so they are compared first.
+ * The names alone do not show that the objects hold the entries which the servers have now, so they are
+ * compared first.
  */
 export async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   const { archive, chain, wanted, loglet } = work;
@@ -52,13 +53,17 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   const refused = { index, wanted, unread: [], whole: false };
   if (compared.difference !== undefined) {
     const { from } = compared.difference;
-    const conflict = `The repository holds different entries of segment ${index} than the servers, starting at position ${from}.`;
+    const conflict =
+      `The repository holds different entries of segment ${index} than the servers, ` +
+      `starting at position ${from}.`;
     const gaps = [{ from, to: largest(wanted.to, from + 1n) }];
     return { ...refused, gaps, conflict };
   }
   if (compared.rolledBack !== undefined) {
     const { from, to } = compared.rolledBack;
-    const conflict = `Segment ${index} ends at ${from} on its servers, but the repository holds its entries up to ${to}.`;
+    const conflict =
+      `Segment ${index} ends at ${from} on its servers, ` +
+      `but the repository holds its entries up to ${to}.`;
     return { ...refused, gaps: [compared.rolledBack], conflict };
   }
   const there = mergeable(archive, objects, wanted);
@@ -70,7 +75,8 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   }
   const { used, gaps } = coverageOf([...there, ...added], wanted);
   const end = segment.end;
-  // A segment with a manifest is not compared again, so the manifest waits for the comparison if entries can differ.
+  // A segment with a manifest is not compared again, so the manifest waits for the comparison if entries can
+  // differ.
   const isCompared = compared.isComplete || !LOGLET_TRAITS[segment.kind].mayReassignPositions;
   const whole = work.final && isCompared && gaps.length === 0 && end !== undefined;
   if (whole) {
@@ -80,12 +86,15 @@ export async function backupSegment(work: SegmentWork): Promise<SegmentDone> {
   return { index, wanted, gaps, unread, whole };
 }
 
-/** If a segment ends with this many consecutive small objects, as a follower leaves them, they are rewritten as one. */
+/**
+ * If a segment ends with this many consecutive small objects, as a follower leaves them, they are rewritten
+ * as one.
+ */
 const SMALL_ONES = 32;
 
 /**
- * Returns the existing objects, minus the small ones that should be rewritten. Those stay in the repository until a
- * prune, because a manifest may name them.
+ * Returns the existing objects, minus the small ones that should be rewritten. Those stay in the repository
+ * until a prune, because a manifest may name them.
  */
 function mergeable(archive: LogArchive, there: readonly DataObject[], wanted: Span): readonly DataObject[] {
   const { used, gaps } = coverageOf(there, wanted);
@@ -111,8 +120,8 @@ async function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<
         added.push(object);
         progress(object);
       });
-      // The error is thrown below, where the uploads are awaited. Until then it must not count as an unhandled
-      // rejection.
+      // The error is thrown below, where the uploads are awaited. Until then it must not count as an
+      // unhandled rejection.
       sent.catch(() => {});
       pending.push(sent);
       return sent;

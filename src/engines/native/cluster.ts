@@ -35,7 +35,9 @@ export interface Cluster {
   readonly snapshots?: Snapshots;
   /** The entries of logs, in the same repository. */
   readonly archive?: LogArchive;
-  /** The chains of this cluster that this machine last read from the registers. Absent if there is no cache. */
+  /**
+   * The chains of this cluster that this machine last read from the registers. Absent if there is no cache.
+   */
   readonly chainCache?: ChainCache;
   /** The policy for new loglets, unless the operator overrides it. */
   readonly policy: LogletPolicy;
@@ -53,8 +55,8 @@ export function clientPorts(
 }
 
 /**
- * The context for a log's client inside an operation. Chains are cached only if they come from the cluster's own
- * MetaStore.
+ * The context for a log's client inside an operation. Chains are cached only if they come from the cluster's
+ * own MetaStore.
  */
 export function logContext(
   cluster: Cluster,
@@ -88,8 +90,8 @@ export async function readRegisters(
 }
 
 /**
- * The request for creating a log. It takes the retired stores from any one register, because `retire` writes them to
- * all.
+ * The request for creating a log. It takes the retired stores from any one register, because `retire` writes
+ * them to all.
  */
 export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<CreateLogRequest> {
   try {
@@ -103,8 +105,8 @@ export async function newLogIn({ clusterId, metaStore }: Cluster): Promise<Creat
 }
 
 /**
- * Returns the register's chain. If the register is empty, the error distinguishes an unknown log from a lost register:
- * a server that holds loglets of the log proves that it had one.
+ * Returns the register's chain. If the register is empty, the error distinguishes an unknown log from a lost
+ * register: a server that holds loglets of the log proves that it had one.
  */
 export async function requireRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await attempt(() => cluster.metaStore.get(logId), 'unavailable', 'outcomeUnknown');

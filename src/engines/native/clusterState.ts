@@ -22,8 +22,9 @@ import { withSightings } from './liveness.ts';
 import { observe, type Registers } from './observe.ts';
 
 /**
- * Observes the whole cluster. A MetaStore that denies access or holds corrupt data does not make this fail; it is
- * reported as a problem of the cluster. `depth` says how many backed-up entries are compared with the servers.
+ * Observes the whole cluster. A MetaStore that denies access or holds corrupt data does not make this fail;
+ * it is reported as a problem of the cluster. `depth` says how many backed-up entries are compared with the
+ * servers.
  */
 export async function observeCluster(
   cluster: Cluster,
@@ -56,8 +57,8 @@ export async function observeCluster(
 const MAX_OBSERVATIONS = 3;
 
 /**
- * Observes the cluster again if a loglet seems to be lost. Servers and registers are read concurrently, so a register
- * can name a loglet that was created after its servers answered.
+ * Observes the cluster again if a loglet seems to be lost. Servers and registers are read concurrently, so a
+ * register can name a loglet that was created after its servers answered.
  */
 async function observeSteadily(cluster: Cluster, metaStore: Registers): Promise<Observation> {
   for (let count = 1; ; count += 1) {
@@ -81,7 +82,9 @@ function isAheadOfServers({ servers, chains }: Observation): boolean {
   });
 }
 
-/** A busy log may be appended to and trimmed between the replies of its servers and the read of its register. */
+/**
+ * A busy log may be appended to and trimmed between the replies of its servers and the read of its register.
+ */
 function isTrimmedBeyondTail({ servers, registers }: Observation): boolean {
   const trimmed = new Map<LogletId, Position>();
   for (const { chain } of registers) {
@@ -143,15 +146,18 @@ class TolerantReading implements Registers {
 }
 
 /**
- * The sequencers' reports about their loglets. A sequencer can stop while its process keeps running, and only the
- * sequencer itself can report that.
+ * The sequencers' reports about their loglets. A sequencer can stop while its process keeps running, and only
+ * the sequencer itself can report that.
  */
 export interface Sequencers {
   readonly refused: ReadonlySet<LogletId>;
   readonly acknowledged: ReadonlyMap<LogletId, Position>;
 }
 
-/** Queries only the sequencers that are expected to answer, because each dead server has already cost one timeout. */
+/**
+ * Queries only the sequencers that are expected to answer, because each dead server has already cost one
+ * timeout.
+ */
 export async function askSequencers({ logServers }: Cluster, { logs }: ClusterState): Promise<Sequencers> {
   const refused = new Set<LogletId>();
   const acknowledged = new Map<LogletId, Position>();
@@ -173,8 +179,8 @@ export interface Judged {
 }
 
 /**
- * Observes the cluster, queries the sequencers and runs the checks. A sequencer whose loglet was sealed elsewhere
- * accepts no appends, and the copies do not show that.
+ * Observes the cluster, queries the sequencers and runs the checks. A sequencer whose loglet was sealed
+ * elsewhere accepts no appends, and the copies do not show that.
  */
 export async function judge(cluster: Cluster): Promise<Judged> {
   const seen = deriveState(await observeCluster(cluster));

@@ -20,14 +20,18 @@ interface CompareDeps {
 }
 
 /**
- * Which objects of a ZooKeeper loglet to compare: the one that reaches furthest, those that a backup counts as held, or all.
+ * Which objects of a ZooKeeper loglet to compare: the one that reaches furthest, those that a backup counts
+ * as held, or all.
  *
- * Of any other loglet only the newest object is compared. Its sequencer assigns each position once and never resumes, so
- * its entries can differ only if the memory of that process was rolled back too.
+ * Of any other loglet only the newest object is compared. Its sequencer assigns each position once and never
+ * resumes, so its entries can differ only if the memory of that process was rolled back too.
  */
 export type Depth = 'newest' | 'held' | 'all';
 
-/** Entries of the repository at positions where the servers hold other entries, and the objects that contain them. */
+/**
+ * Entries of the repository at positions where the servers hold other entries, and the objects that contain
+ * them.
+ */
 export interface Difference extends DisplacedEntries {
   readonly objects: readonly DataObject[];
 }
@@ -84,8 +88,8 @@ function isPosition(result: ObjectResult | undefined): result is Position {
 }
 
 /**
- * The name of an object contains its digest, so an object is downloaded only if it differs, or if the servers hold only a
- * part of it.
+ * The name of an object contains its digest, so an object is downloaded only if it differs, or if the servers
+ * hold only a part of it.
  */
 async function compareObject(
   { cluster, archive }: CompareDeps,
@@ -112,8 +116,9 @@ async function compareObject(
 const SEGMENTS_AT_A_TIME = 4;
 
 /**
- * Finds the segments whose entries differ from their backup. The depth `newest` covers only the ZooKeeper loglets that may
- * still change, so that an assessment stays quick. An unreachable repository is reported by its own finding.
+ * Finds the segments whose entries differ from their backup. The depth `newest` covers only the ZooKeeper
+ * loglets that may still change, so that an assessment stays quick. An unreachable repository is reported by
+ * its own finding.
  */
 export async function findDifferences(
   cluster: Pick<Cluster, 'logServers' | 'archive'>,

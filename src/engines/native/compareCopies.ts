@@ -6,7 +6,10 @@ import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { askAll, describeReplies, valuesIn } from '../../log/askAll.ts';
 import type { LogServer } from '../../log/logServer.ts';
 
-/** The number of positions that are compared at a time. One digest for each position of each copy is held in memory. */
+/**
+ * The number of positions that are compared at a time. One digest for each position of each copy is held in
+ * memory.
+ */
 const WINDOW = 1_024n;
 const LISTED = 1_000;
 
@@ -36,9 +39,9 @@ interface Tally {
 }
 
 /**
- * Compares all copies of one loglet, first by digests and then position by position where the digests differ. All
- * copies of a window are read concurrently. Memory use is bounded by the window plus one chunk for each copy, whatever
- * the size of the loglet.
+ * Compares all copies of one loglet, first by digests and then position by position where the digests differ.
+ * All copies of a window are read concurrently. Memory use is bounded by the window plus one chunk for each
+ * copy, whatever the size of the loglet.
  */
 export async function compareCopies(
   servers: ReadonlyMap<ServerId, LogServer>,
@@ -76,12 +79,15 @@ interface Window extends Span {
   readonly copies: readonly CopySpan[];
 }
 
-/** A range in which the copies differ is split into this many parts, so that a few requests locate one difference. */
+/**
+ * A range in which the copies differ is split into this many parts, so that a few requests locate one
+ * difference.
+ */
 const PARTS = 8n;
 
 /**
- * Compares digests of ranges, and narrows a differing range down to one window before it transfers entries. A range
- * that is equal on all copies costs a few hundred bytes, whatever its size.
+ * Compares digests of ranges, and narrows a differing range down to one window before it transfers entries. A
+ * range that is equal on all copies costs a few hundred bytes, whatever its size.
  */
 async function compareSpan(span: Window, tally: Tally): Promise<void> {
   let length = span.to - span.from;
@@ -101,8 +107,8 @@ async function compareSpan(span: Window, tally: Tally): Promise<void> {
 }
 
 /**
- * Returns the position up to which all copies hold the same intact entries, or `undefined` if the digests do not show
- * that.
+ * Returns the position up to which all copies hold the same intact entries, or `undefined` if the digests do
+ * not show that.
  */
 async function sameTo(window: Window, tally: Tally): Promise<Position | undefined> {
   const { servers, logletId, copies, from, to } = window;
@@ -159,8 +165,8 @@ function note(tally: Tally, serverId: ServerId, read: WindowRead): void {
 }
 
 /**
- * Adds a position, which must be above the earlier ones. The list is capped, so that a badly damaged disk cannot
- * exhaust memory.
+ * Adds a position, which must be above the earlier ones. The list is capped, so that a badly damaged disk
+ * cannot exhaust memory.
  */
 function push(list: Span[], position: Position): void {
   const last = list.at(-1);
@@ -183,8 +189,8 @@ interface WindowRead {
 }
 
 /**
- * Reads [from, to) of one copy in bounded memory, and skips damaged entries. The caller must know that the entries are
- * determined.
+ * Reads [from, to) of one copy in bounded memory, and skips damaged entries. The caller must know that the
+ * entries are determined.
  */
 async function readWindow({ servers, logletId, from, to }: Window, copy: CopySpan): Promise<WindowRead> {
   const digests: (string | undefined)[] = [];

@@ -78,8 +78,8 @@ export async function connect(
         { durability: config.durability, minNodesetSize: config.minNodesetSize, minZones: config.minZones },
         ...(ensemble ? [ensembleRule(ensemble.serverId)] : []),
       ],
-      // This property is read when a loglet is created, so the warning appears only then. At other times, `assess` and
-      // `doctor` report the problem.
+      // This property is read when a loglet is created, so the warning appears only then. At other times,
+      // `assess` and `doctor` report the problem.
       get snapshots() {
         if (why !== undefined && !isSaid) {
           isSaid = true;
@@ -169,8 +169,8 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
 }
 
 /**
- * With `create`, a missing repository is created. Without it, a forgotten mount is an error and does not become a new
- * repository.
+ * With `create`, a missing repository is created. Without it, a forgotten mount is an error and does not
+ * become a new repository.
  */
 export async function openConfiguredRepository(
   { repository, timeouts }: Pick<Config, 'repository'> & Pick<RestateConfig, 'timeouts'>,
@@ -204,8 +204,9 @@ async function openUnsigned(repository: RepositoryToOpen, create: boolean): Prom
 }
 
 /**
- * Whether a new repository may be created here: none exists yet, and no log requires one. An empty repository in place
- * of a lost one would look like a cluster without a history. A repository that cannot be read counts as existing.
+ * Whether a new repository may be created here: none exists yet, and no log requires one. An empty repository
+ * in place of a lost one would look like a cluster without a history. A repository that cannot be read counts
+ * as existing.
  */
 async function mayBeMade(
   repository: Repository,
@@ -220,8 +221,9 @@ async function mayBeMade(
 }
 
 /**
- * Returns the snapshot policy for new loglets and, if they cannot be bound to the configured repository, the reason.
- * The policy names the repository by its identity, because an address can be reused for another repository.
+ * Returns the snapshot policy for new loglets and, if they cannot be bound to the configured repository, the
+ * reason. The policy names the repository by its identity, because an address can be reused for another
+ * repository.
  */
 async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | undefined) {
   const bound: SnapshotPolicy = { mode: 'off' };
@@ -231,15 +233,18 @@ async function snapshotPolicy({ repository }: Config, snapshots: Snapshots | und
     if (repositoryId !== undefined) return { bound: { mode: repository.mode, repositoryId } };
     return { bound, why: `${repository.url} is not initialized: run \`vlog-dr backup\` once.` };
   } catch (error) {
-    // A broken repository must not block a recovery. A loglet is still bound by its predecessor's requirement.
-    const why = `New loglets are not bound to the repository ${repository.url}, because it cannot be used: ${reasonOf(error)}`;
+    // A broken repository must not block a recovery. A loglet is still bound by its predecessor's
+    // requirement.
+    const why =
+      `New loglets are not bound to the repository ${repository.url}, because it cannot be used: ` +
+      `${reasonOf(error)}`;
     return { bound, why };
   }
 }
 
 /**
- * Stands in for a configured repository that could not be opened, for example on an unmounted disk. A recovery must be
- * possible without it, so only requests to it fail. It never appears to be empty.
+ * Stands in for a configured repository that could not be opened, for example on an unmounted disk. A
+ * recovery must be possible without it, so only requests to it fail. It never appears to be empty.
  */
 function absentRepository(url: string, error: PortError): Repository {
   const fail = () => Promise.reject(error);

@@ -14,16 +14,16 @@ import { snapshotChain } from './finish.ts';
 import { observe } from './observe.ts';
 
 /**
- * Returns the register's chain for a caller that will base a change on it. The chain is first checked against what the
- * servers, the repository and this machine know of the log, because a segment built on an outdated chain hides
- * acknowledged entries.
+ * Returns the register's chain for a caller that will base a change on it. The chain is first checked against
+ * what the servers, the repository and this machine know of the log, because a segment built on an outdated
+ * chain hides acknowledged entries.
  */
 export async function currentRegister(cluster: Cluster, logId: LogId): Promise<Chain> {
   const chain = await requireRegister(cluster, logId);
   const seen = await observe(cluster, { only: logId });
   if (findProblem(chain, seen) === undefined) return chain;
-  // Another client may have changed the chain between the two reads. If the register is still older when it is read
-  // after the evidence, it has gone backwards.
+  // Another client may have changed the chain between the two reads. If the register is still older when it
+  // is read after the evidence, it has gone backwards.
   const again = await requireRegister(cluster, logId);
   const problem = findProblem(again, seen);
   if (problem !== undefined) throw problem;
@@ -31,8 +31,8 @@ export async function currentRegister(cluster: Cluster, logId: LogId): Promise<C
 }
 
 /**
- * Runs the same check for many logs with one observation: the given logs, or all that have a register. Forks are left
- * to the caller, which may continue with the other logs, unless `refusesForks` is set.
+ * Runs the same check for many logs with one observation: the given logs, or all that have a register. Forks
+ * are left to the caller, which may continue with the other logs, unless `refusesForks` is set.
  */
 export async function assertCurrent(
   cluster: Cluster,
@@ -74,9 +74,9 @@ function findProblem(chain: Chain, seen: Observation): DrError | undefined {
 const MAX_ROUNDS = 16;
 
 /**
- * Replaces a log's chain with the result of `next`, by compare-and-set, and backs up the new version. `next` returns
- * `undefined` if no change is needed. `effect` describes, for error messages, the state that remains if nothing could
- * be written.
+ * Replaces a log's chain with the result of `next`, by compare-and-set, and backs up the new version. `next`
+ * returns `undefined` if no change is needed. `effect` describes, for error messages, the state that remains
+ * if nothing could be written.
  */
 export async function changeChain(
   cluster: Cluster,

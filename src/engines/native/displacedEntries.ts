@@ -11,7 +11,10 @@ import type { Cluster } from './cluster.ts';
 import { compareWithBackup, type Difference } from './compareBackup.ts';
 
 export interface Displaced extends Difference {
-  /** True if the entries lie beyond the end of their segment, so that the segment itself agrees with its backup. */
+  /**
+   * True if the entries lie beyond the end of their segment, so that the segment itself agrees with its
+   * backup.
+   */
   readonly isBeyondEnd?: true;
 }
 
@@ -21,8 +24,8 @@ export function toHolding({ logletId, index, from, to }: DisplacedEntries): Hold
 }
 
 /**
- * Finds the backed-up entries of a loglet that the log does not serve, because it has other entries at their positions.
- * Entries that were dismissed are included.
+ * Finds the backed-up entries of a loglet that the log does not serve, because it has other entries at their
+ * positions. Entries that were dismissed are included.
  */
 export async function findDisplaced(
   cluster: Cluster,

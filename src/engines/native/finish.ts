@@ -8,8 +8,9 @@ import type { MetaStore } from '../../log/metaStore.ts';
 import { type Cluster, logContext } from './cluster.ts';
 
 /**
- * Gives the log a last loglet that accepts appends. If it runs again after a crash, or races with a faster client, it
- * completes the existing work. Too few live servers is not a failure, because the log is still restored and readable.
+ * Gives the log a last loglet that accepts appends. If it runs again after a crash, or races with a faster
+ * client, it completes the existing work. Too few live servers is not a failure, because the log is still
+ * restored and readable.
  */
 export async function extendLog(
   cluster: Cluster,
@@ -40,8 +41,8 @@ const PLACE_MISSING: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Reads the register back, and only then unfreezes trimming and collection. While the chain was in doubt, deleting
- * loglets that it does not list would have made a mistake permanent.
+ * Reads the register back, and only then unfreezes trimming and collection. While the chain was in doubt,
+ * deleting loglets that it does not list would have made a mistake permanent.
  */
 export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Chain): Promise<Chain> {
   const ctx = logContext(cluster, expected.logId, into);
@@ -58,7 +59,9 @@ export async function releaseLog(cluster: Cluster, into: MetaStore, expected: Ch
     return current;
   }
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The register of log ${expected.logId} kept changing while it was being unfrozen. Trimming and garbage collection remain frozen.`,
+    message:
+      `The register of log ${expected.logId} kept changing while it was being unfrozen. ` +
+      'Trimming and garbage collection remain frozen.',
   });
 }
 
@@ -72,15 +75,18 @@ function assertHolds(expected: Chain, held: Chain | undefined): Chain {
   const problems = held === undefined ? ['The register is empty.'] : chainProblems(held);
   if (held !== undefined && isThere && held.version >= expected.version && problems.length === 0) return held;
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The register of log ${expected.logId} does not hold the chain that was installed: it has version ${held?.version ?? 'none'} instead of ${expected.version}. ${problems.join(' ')} Trimming and garbage collection remain frozen.`,
+    message:
+      `The register of log ${expected.logId} does not hold the chain that was installed: ` +
+      `it has version ${held?.version ?? 'none'} instead of ${expected.version}. ` +
+      `${problems.join(' ')} Trimming and garbage collection remain frozen.`,
   });
 }
 
 /**
- * Writes a snapshot of the chain. With `isAwaited`, an activation depends on the snapshot, so it must succeed.
- * Otherwise a failure is only a warning, because a repository that was lost together with the MetaStore would leave the
- * registers half restored. The next client that extends the chain writes the snapshot first. `before` is the chain that
- * this one replaced.
+ * Writes a snapshot of the chain. With `isAwaited`, an activation depends on the snapshot, so it must
+ * succeed. Otherwise a failure is only a warning, because a repository that was lost together with the
+ * MetaStore would leave the registers half restored. The next client that extends the chain writes the
+ * snapshot first. `before` is the chain that this one replaced.
  */
 export async function snapshotChain(
   cluster: Cluster,
@@ -102,8 +108,8 @@ export async function snapshotChain(
 }
 
 /**
- * These codes mean that the repository holds another recovery's documents. That is not a repository failure, and is
- * never ignored.
+ * These codes mean that the repository holds another recovery's documents. That is not a repository failure,
+ * and is never ignored.
  */
 const OVERTAKEN: ReadonlySet<string> = new Set(['E_FENCED', 'E_CONTRADICTION']);
 

@@ -19,13 +19,15 @@ type Readers = ReadonlyMap<ServerId, Pick<LogServer, 'read'>>;
 /** The result of exporting the entries. */
 export interface Written {
   entries: number;
-  /** Positions that no queried server returns, because they are damaged, trimmed or on unreachable servers. */
+  /**
+   * Positions that no queried server returns, because they are damaged, trimmed or on unreachable servers.
+   */
   readonly missing: { from: Position; to: Position }[];
 }
 
 /**
- * Yields the entries of loglets outside the chain as JSON lines, one for each entry, in order and with every checksum
- * verified. It changes nothing in the cluster. `written` is updated as the lines are consumed.
+ * Yields the entries of loglets outside the chain as JSON lines, one for each entry, in order and with every
+ * checksum verified. It changes nothing in the cluster. `written` is updated as the lines are consumed.
  */
 export async function* heldLines(
   readers: Readers,
@@ -67,7 +69,10 @@ async function* readEntries(
   }
 }
 
-/** The lowest position at which a copy that was trimmed beyond `next` begins, or `to` if there is no such copy. */
+/**
+ * The lowest position at which a copy that was trimmed beyond `next` begins, or `to` if there is no such
+ * copy.
+ */
 function firstHeldAbove(replies: readonly Reply<unknown>[], next: Position, to: Position): Position {
   return replies.reduce((least, reply) => {
     if (reply.kind !== 'no' || reply.refusal.code !== 'trimmed') return least;
@@ -82,15 +87,15 @@ interface HeldRequest {
   readonly logId: LogId;
   readonly logletId: LogletId;
   /**
-   * If any are given, they are read instead of the live servers, because a server whose disk was replaced no longer has
-   * that data.
+   * If any are given, they are read instead of the live servers, because a server whose disk was replaced no
+   * longer has that data.
    */
   readonly stopped: readonly StoppedServer[];
 }
 
 /**
- * Opens the entries of a loglet for `log export`. If the repository holds entries that the log lacks, they are read from
- * there, unless a server that returned after an accepted loss holds at least as many.
+ * Opens the entries of a loglet for `log export`. If the repository holds entries that the log lacks, they
+ * are read from there, unless a server that returned after an accepted loss holds at least as many.
  */
 export async function openExport(
   cluster: Cluster,
@@ -109,7 +114,10 @@ export async function openExport(
   return { held, lines: heldLines(readers, [held], written) };
 }
 
-/** Finds the stored entries of one loglet, whether or not it is in the chain, and the readers that can return them. */
+/**
+ * Finds the stored entries of one loglet, whether or not it is in the chain, and the readers that can return
+ * them.
+ */
 export async function findHeld(cluster: Cluster, request: HeldRequest): Promise<Held> {
   const found = await lookUpHeld(cluster, request);
   if (found !== undefined) return found;
@@ -117,7 +125,9 @@ export async function findHeld(cluster: Cluster, request: HeldRequest): Promise<
   throw new DrError('E_USAGE', {
     message: `${where} holds entries of loglet ${request.logletId} of log ${request.logId}.`,
     effect: NOTHING_WRITTEN,
-    hint: 'Start the servers that stored the loglet, or read the data directory of a stopped server with `--from-data-dir`.',
+    hint:
+      'Start the servers that stored the loglet, ' +
+      'or read the data directory of a stopped server with `--from-data-dir`.',
   });
 }
 

@@ -19,8 +19,9 @@ import { errorCodes, tlsFailure } from '../../system/network.ts';
 import type { Cluster } from './cluster.ts';
 
 /**
- * Collects a server's inventory into one value. Digests are recomputed: a copy whose descriptor does not match its
- * digest is listed as damaged and is not used. An unreachable server is also returned as a value; only bugs throw.
+ * Collects a server's inventory into one value. Digests are recomputed: a copy whose descriptor does not
+ * match its digest is listed as damaged and is not used. An unreachable server is also returned as a value;
+ * only bugs throw.
  */
 export async function readInventory(
   clusterId: ClusterId,
@@ -93,9 +94,10 @@ export interface RepositoryView {
 const LOGS_AT_A_TIME = 16;
 
 /**
- * Reads the newest snapshot of every log, and checks whether the repository can hold a fence. It writes only a probe,
- * and nothing at all if `only` is set. The repository may fail in any way, and its documents are untrusted. After a
- * failure, the snapshots already read are used, the cause is reported, and the caller continues.
+ * Reads the newest snapshot of every log, and checks whether the repository can hold a fence. It writes only
+ * a probe, and nothing at all if `only` is set. The repository may fail in any way, and its documents are
+ * untrusted. After a failure, the snapshots already read are used, the cause is reported, and the caller
+ * continues.
  */
 export async function readRepository({ snapshots }: Cluster, only?: LogId): Promise<RepositoryView> {
   if (snapshots === undefined) return { chains: [], rejected: [], numbersTaken: [] };
@@ -107,10 +109,11 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
   let numbersTaken: readonly number[] = [];
   try {
     if (only !== undefined) return { ...(await newestSound(snapshots, only)), numbersTaken };
-    // The contents of a full or read-only repository are still evidence, but nothing may rely on a fence in it.
+    // The contents of a full or read-only repository are still evidence, but nothing may rely on a fence in
+    // it.
     const probe = await attempt(() => snapshots.repository.probe());
-    // Read the claims before anything that may be damaged, and even if the repository has no identity yet, because a
-    // recovery may have started there.
+    // Read the claims before anything that may be damaged, and even if the repository has no identity yet,
+    // because a recovery may have started there.
     numbersTaken = await snapshots.claimedNumbers();
     const pool = new TaskPool(LOGS_AT_A_TIME);
     let count = 0;
@@ -150,8 +153,8 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
 }
 
 /**
- * Reads only the claimed generation numbers, for a repository that is not used as evidence. A claimed number must not
- * be reused.
+ * Reads only the claimed generation numbers, for a repository that is not used as evidence. A claimed number
+ * must not be reused.
  */
 export async function readNumbersTaken({ snapshots }: Cluster): Promise<RepositoryView> {
   const numbersTaken = await snapshots?.claimedNumbers().catch(() => []);
@@ -159,8 +162,8 @@ export async function readNumbersTaken({ snapshots }: Cluster): Promise<Reposito
 }
 
 /**
- * Reports the objects that a signed repository ignored. An attacker who can only add objects cannot affect the
- * evidence, and this report reveals the attempt.
+ * Reports the objects that a signed repository ignored. An attacker who can only add objects cannot affect
+ * the evidence, and this report reveals the attempt.
  */
 function passedOver({ repository }: Snapshots): RejectedEvidence[] {
   return (repository.signed?.passedOver ?? []).map((one) => ({ source: 'object', ...one }));
@@ -170,7 +173,9 @@ function holdsFence({ createIfAbsent, readAfterWrite, listAfterWrite }: Reposito
   return createIfAbsent && readAfterWrite && listAfterWrite;
 }
 
-/** Returns the newest intact snapshot as evidence. If the newest snapshot is damaged, that is reported too. */
+/**
+ * Returns the newest intact snapshot as evidence. If the newest snapshot is damaged, that is reported too.
+ */
 async function newestSound(snapshots: Snapshots, logId: LogId) {
   const rejected: RejectedEvidence[] = [];
   for await (const item of snapshots.newestFirst(logId)) {

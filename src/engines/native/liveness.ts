@@ -27,7 +27,10 @@ export async function withSightings(cluster: Cluster, observation: Observation):
   };
 }
 
-/** Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release cannot answer this. */
+/**
+ * Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release
+ * cannot answer this.
+ */
 async function findSightings(
   { logServers, clusterId }: Servers,
   { unreachable, witnesses }: Record<'unreachable' | 'witnesses', readonly ServerId[]>,
@@ -46,8 +49,9 @@ async function findSightings(
 }
 
 /**
- * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server reaches it, its address
- * rejects our credentials, or it is a split ensemble. A server that runs on a new disk is no obstacle, because the old store is gone.
+ * Throws `E_SERVER_ALIVE` if a store that is about to be given up is demonstrably running: another server
+ * reaches it, its address rejects our credentials, or it is a split ensemble. A server that runs on a new
+ * disk is no obstacle, because the old store is gone.
  */
 export async function assertNotAlive(
   cluster: Servers,
@@ -77,12 +81,17 @@ export async function assertNotAlive(
   });
   if (alive.length === 0) return;
   throw new DrError('E_SERVER_ALIVE', {
-    message: `${alive.map(({ proof }) => proof).join(' ')} A running server cannot be declared lost. No loss was recorded.`,
+    message:
+      `${alive.map(({ proof }) => proof).join(' ')} A running server cannot be declared lost. ` +
+      'No loss was recorded.',
     context: { servers: alive.map(({ serverId }) => serverId) },
   });
 }
 
-/** Throws `E_WRONG_CLUSTER` if a configured address belongs to another cluster. The operator has to settle that before anything is changed. */
+/**
+ * Throws `E_WRONG_CLUSTER` if a configured address belongs to another cluster. The operator has to settle
+ * that before anything is changed.
+ */
 export async function assertOneCluster({ logServers, clusterId }: Servers): Promise<void> {
   const replies = await askStatus(logServers);
   const foreign = replies.flatMap((reply) =>
@@ -97,7 +106,9 @@ export async function assertOneCluster({ logServers, clusterId }: Servers): Prom
   );
   throw refusal('E_WRONG_CLUSTER', {
     message: `${addresses.join(' ')} The configuration is for cluster ${clusterId}.`,
-    hint: 'Correct these addresses in the configuration, remove them from it, or stop the servers that answer there.',
+    hint:
+      'Correct these addresses in the configuration, remove them from it, ' +
+      'or stop the servers that answer there.',
     context: { found: first.found, configured: clusterId },
   });
 }

@@ -46,13 +46,16 @@ export interface ExtraEvidence {
   readonly metaStores?: readonly Survivor[];
   /** If false, the repository is not used as evidence, as if it were lost too. */
   readonly useRepository?: boolean;
-  /** How long each server spends verifying its entries against their checksums. If absent, nothing is verified. */
+  /**
+   * How long each server spends verifying its entries against their checksums. If absent, nothing is
+   * verified.
+   */
   readonly checkMs?: number;
 }
 
 /**
- * Queries all sources of evidence in parallel, so that the timeouts of dead servers overlap. It is read-only. `into` is
- * the MetaStore against whose registers the plan will be made.
+ * Queries all sources of evidence in parallel, so that the timeouts of dead servers overlap. It is read-only.
+ * `into` is the MetaStore against whose registers the plan will be made.
  */
 export async function observe(
   cluster: Cluster,
@@ -62,11 +65,11 @@ export async function observe(
   const useRepository = extra.useRepository ?? true;
   const { only, checkMs } = extra;
   const query = omitUndefined({ checkMs, logId: only });
-  // Read the cache before the registers. A register that is older than the cache has then gone backwards, whatever
-  // happened in between.
+  // Read the cache before the registers. A register that is older than the cache has then gone backwards,
+  // whatever happened in between.
   const cache = await readCache(cluster, only);
-  // For the same reason, the servers are asked after the backed-up entries are listed. The rest of the repository is read
-  // meanwhile, so that an unreachable repository costs one timeout.
+  // For the same reason, the servers are asked after the backed-up entries are listed. The rest of the
+  // repository is read meanwhile, so that an unreachable repository costs one timeout.
   const fromRepository = useRepository ? readRepository(cluster, only) : readNumbersTaken(cluster);
   const backedUp = await readBackedUp(useRepository && only === undefined ? cluster : {});
   const ask = async ([id, server]: [ServerId, LogServer]) =>
@@ -114,15 +117,18 @@ export async function observe(
   };
 }
 
-/** If another server of this cluster answers at an address, the configured server has not been heard, and must not count as a witness. */
+/**
+ * If another server of this cluster answers at an address, the configured server has not been heard, and must
+ * not count as a witness.
+ */
 function answerFrom(serverId: ServerId, answer: ServerAnswer): ServerAnswer {
   if (answer.kind !== 'answered' || answer.status.serverId === serverId) return answer;
   return { kind: 'silent', detail: `its configured address belongs to ${answer.status.serverId}` };
 }
 
 /**
- * One server of another cluster is only a finding. If every server that answers belongs to another cluster, the
- * configuration is wrong.
+ * One server of another cluster is only a finding. If every server that answers belongs to another cluster,
+ * the configuration is wrong.
  */
 function assertSameCluster(cluster: Cluster, answers: readonly ServerAnswer[]): void {
   const heard = answers.filter(({ kind }) => kind !== 'silent');
@@ -224,7 +230,8 @@ async function readSound(
 }
 
 /**
- * A register that a newer version wrote is neither lost nor unreachable, and no advice or plan may treat it as either.
+ * A register that a newer version wrote is neither lost nor unreachable, and no advice or plan may treat it
+ * as either.
  */
 function newerRegister(logId: LogId): DrError {
   return refusal('E_UNKNOWN_VERSION', {
@@ -237,8 +244,8 @@ function newerRegister(logId: LogId): DrError {
 export const THIS_MACHINE = 'a client of this machine';
 
 /**
- * The chains that this machine last read from the registers. A damaged cache is rejected as evidence, but is not an
- * error.
+ * The chains that this machine last read from the registers. A damaged cache is rejected as evidence, but is
+ * not an error.
  */
 async function readCache({ chainCache }: Pick<Cluster, 'chainCache'>, only?: LogId): Promise<ReadChains> {
   const chains: ChainEvidence[] = [];

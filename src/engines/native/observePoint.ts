@@ -34,7 +34,9 @@ export interface PointState {
   /** All known logs of the lost cluster, including those that are not in the point. */
   readonly knownLogs: readonly LogId[];
   readonly registers: ReadonlyMap<LogId, Chain>;
-  /** The new servers that hold loglets of these logs, other than loglets created by a restore of this point. */
+  /**
+   * The new servers that hold loglets of these logs, other than loglets created by a restore of this point.
+   */
   readonly strangers: readonly { readonly serverId: ServerId; readonly logId: LogId }[];
   /** The reachable servers on which each loglet is active. */
   readonly activeOn: ReadonlyMap<LogletId, ReadonlySet<ServerId>>;
@@ -46,8 +48,8 @@ export interface PointState {
 const CONCURRENCY = 8;
 
 /**
- * Lists the objects and reads every manifest. The objects' bytes are checked later, when they are used. Changes
- * nothing.
+ * Lists the objects and reads every manifest. The objects' bytes are checked later, when they are used.
+ * Changes nothing.
  */
 export async function observePoint(
   cluster: Cluster,
@@ -85,7 +87,8 @@ export async function readAllRegisters({
 }
 
 /**
- * Checks one log without reading its objects: each manifest must be intact, and the objects that it names must exist.
+ * Checks one log without reading its objects: each manifest must be intact, and the objects that it names
+ * must exist.
  */
 export async function heldLog(archive: LogArchive, log: NativePoint['logs'][number]): Promise<HeldLog> {
   const { logId, segments, end } = log;
@@ -113,8 +116,8 @@ export async function heldLog(archive: LogArchive, log: NativePoint['logs'][numb
 }
 
 /**
- * If servers hold a log that has no register, the register was lost. A restore must not create a second log with that
- * name.
+ * If servers hold a log that has no register, the register was lost. A restore must not create a second log
+ * with that name.
  */
 async function heldOn(
   { logServers }: Cluster,

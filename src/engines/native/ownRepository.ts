@@ -16,8 +16,8 @@ interface Requirement {
 type Sources = Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>;
 
 /**
- * Returns the identity of the backup repository, and assigns one if it has none. It throws if a log requires a
- * different repository, because an empty one at that address would look like a log without a history.
+ * Returns the identity of the backup repository, and assigns one if it has none. It throws if a log requires
+ * a different repository, because an empty one at that address would look like a log without a history.
  */
 export async function ownRepository(snapshots: Snapshots, required: readonly Requirement[]): Promise<string> {
   const found = await snapshots.repositoryId();
@@ -27,8 +27,8 @@ export async function ownRepository(snapshots: Snapshots, required: readonly Req
 }
 
 /**
- * Returns the repositories that the registers require. If no register can be read, it uses the newest loglet of each
- * log. It is for callers that are about to create a repository and have not yet observed the cluster.
+ * Returns the repositories that the registers require. If no register can be read, it uses the newest loglet
+ * of each log. It is for callers that are about to create a repository and have not yet observed the cluster.
  */
 export async function readRequirements(cluster: Sources): Promise<Requirement[]> {
   const registers = await readRegisters(cluster.metaStore).catch((error: unknown) => {
@@ -40,7 +40,9 @@ export async function readRequirements(cluster: Sources): Promise<Requirement[]>
   return newest.flatMap(toRequirement);
 }
 
-/** Returns the repository requirement, if any, that a register or a loglet imposes on the log's next loglet. */
+/**
+ * Returns the repository requirement, if any, that a register or a loglet imposes on the log's next loglet.
+ */
 export function toRequirement({ logId, snapshots }: Pick<Chain, 'logId' | 'snapshots'>): Requirement[] {
   const { mode, repositoryId } = snapshots;
   return mode === 'required' && repositoryId !== undefined ? [{ logId, repositoryId }] : [];

@@ -9,8 +9,8 @@ export interface Unread extends Span {
 }
 
 /**
- * Yields the entries of a span that the caller knows to be determined, in chunks, and prefetches the next chunk. It
- * stops at the first entry that cannot be read, and returns the rest of the span as unread.
+ * Yields the entries of a span that the caller knows to be determined, in chunks, and prefetches the next
+ * chunk. It stops at the first entry that cannot be read, and returns the rest of the span as unread.
  */
 export async function* readSpan(
   loglet: Loglet,

@@ -13,9 +13,9 @@ import { readRegisters } from './cluster.ts';
 import { readSpan } from './readSpan.ts';
 
 /**
- * A backup skips every segment that has a manifest, so the objects that the manifests name must be checked before it.
- * This uploads the lost ones again. The returned dependencies hide the manifests that stay broken, so that a backup
- * reports their entries as missing and no new restore point relies on them.
+ * A backup skips every segment that has a manifest, so the objects that the manifests name must be checked
+ * before it. This uploads the lost ones again. The returned dependencies hide the manifests that stay broken,
+ * so that a backup reports their entries as missing and no new restore point relies on them.
  */
 export async function prepareDataBackup({ cluster, archive }: DataBackupDeps): Promise<DataBackupDeps> {
   const { clusterId, objectBytes } = archive;
@@ -31,8 +31,8 @@ export async function prepareDataBackup({ cluster, archive }: DataBackupDeps): P
 }
 
 /**
- * Uploads the very objects that the manifests name, so that existing restore points work again. Returns the manifests
- * that stay broken, because they are unusable themselves or because no server holds their entries.
+ * Uploads the very objects that the manifests name, so that existing restore points work again. Returns the
+ * manifests that stay broken, because they are unusable themselves or because no server holds their entries.
  */
 export async function replaceObjects(
   deps: DataBackupDeps,

@@ -51,7 +51,9 @@ const clusterVerdictSchema = z.object({
       /** The number of versions that were no longer available when their snapshots were due. */
       gaps: z.number(),
       newest: z.string().nullable(),
-      /** How the newest snapshot compares with the register. It is `unknown` if the MetaStore is unreachable. */
+      /**
+       * How the newest snapshot compares with the register. It is `unknown` if the MetaStore is unreachable.
+       */
       register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
       problems: z.array(historyProblemSchema),
       /** With `--data`. */
@@ -63,10 +65,16 @@ const clusterVerdictSchema = z.object({
 export const backupsVerifyResultSchema = clusterVerdictSchema.extend({
   /** Native only: the clusters that this one was restored from, newest first. */
   sources: z.array(sourceReportSchema.extend({ logs: clusterVerdictSchema.shape.logs })).exactOptional(),
-  /** Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing object. */
+  /**
+   * Restate only; `logs` is then empty. `restorable` leaves out the moments that need a damaged or missing
+   * object.
+   */
   restate: archiveVerdictSchema
     .extend({
-      /** Oldest first. Outside this list, `restorable` describes the current branch, and the other fields all of them. */
+      /**
+       * Oldest first. Outside this list, `restorable` describes the current branch, and the other fields all
+       * of them.
+       */
       branches: z.array(archiveVerdictSchema.extend(branchReportSchema.shape)).exactOptional(),
     })
     .exactOptional(),
@@ -79,8 +87,8 @@ export type HistoryProblem = z.output<typeof historyProblemSchema>;
 export type LogVerdict = BackupsVerifyResult['logs'][number];
 
 /**
- * Reads every document in the repository, and checks the documents against each other and against the registers. Writes
- * nothing.
+ * Reads every document in the repository, and checks the documents against each other and against the
+ * registers. Writes nothing.
  */
 export async function verifyBackups(
   deps: BackupDeps,
@@ -149,10 +157,10 @@ async function verifyLog(
 type Kind = HistoryProblem['kind'];
 
 /**
- * Checks the documents of one log against each other, oldest first. Each snapshot must link to the previous one, the
- * versions of a generation must have no hole, nothing may follow a fence, and no later chain may rewrite a segment that
- * an earlier one had ended. Pruned documents may be missing only at the old end. Documents are processed one at a time,
- * and only the last is kept in memory.
+ * Checks the documents of one log against each other, oldest first. Each snapshot must link to the previous
+ * one, the versions of a generation must have no hole, nothing may follow a fence, and no later chain may
+ * rewrite a segment that an earlier one had ended. Pruned documents may be missing only at the old end.
+ * Documents are processed one at a time, and only the last is kept in memory.
  */
 class HistoryCheck {
   readonly problems: HistoryProblem[] = [];
@@ -232,7 +240,8 @@ class HistoryCheck {
     this.#report(
       'damaged',
       key,
-      'This copy of a part of the chain is damaged or missing. The other copy is intact, so every snapshot can still be read.',
+      'This copy of a part of the chain is damaged or missing. ' +
+        'The other copy is intact, so every snapshot can still be read.',
     );
   }
 
@@ -251,9 +260,9 @@ export const REPORTED = {
 } as const satisfies Record<RegisterState, BackupsVerifyResult['logs'][number]['register']>;
 
 /**
- * Verifies every object and manifest of a log against its digest, then checks that everything named by a manifest or by
- * the register's chain exists. It writes nothing, and holds one object in memory at a time. `from` is the first
- * position that is still needed; objects below it may have been pruned.
+ * Verifies every object and manifest of a log against its digest, then checks that everything named by a
+ * manifest or by the register's chain exists. It writes nothing, and holds one object in memory at a time.
+ * `from` is the first position that is still needed; objects below it may have been pruned.
  */
 export async function verifyData(
   archive: LogArchive,
@@ -293,7 +302,8 @@ export async function verifyData(
     if (place !== undefined && !digests.has(place.manifest))
       say(
         `${logId}`,
-        `Segment ${index} is read from the repository through manifest ${place.manifest}, which is missing or damaged.`,
+        `Segment ${index} is read from the repository through manifest ${place.manifest}, ` +
+          'which is missing or damaged.',
       );
   return { data, problems };
 }

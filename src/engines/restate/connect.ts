@@ -18,7 +18,10 @@ import { GrpcNodeProbe } from './observe/nodeProbe.ts';
 import { EvidenceNodeWatch } from './observe/nodeWatch.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
 
-/** Creates the drivers for a Restate cluster. This module is loaded only if the configuration names such a cluster. */
+/**
+ * Creates the drivers for a Restate cluster. This module is loaded only if the configuration names such a
+ * cluster.
+ */
 export async function connectRestate(
   config: RestateConfig,
   context: Context,
@@ -46,7 +49,8 @@ export async function connectRestate(
   const disconnect = async () => {
     if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)
       reporter.warn(
-        'No log can get a new segment, because a restore point is being created or was interrupted. If none is being created, run `vlog-dr restore-point release`.',
+        'No log can get a new segment, because a restore point is being created or was interrupted. ' +
+          'If none is being created, run `vlog-dr restore-point release`.',
       );
     if (processControl instanceof DriverNodeControl) processControl.close();
     await cluster.close();

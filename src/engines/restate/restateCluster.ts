@@ -68,8 +68,8 @@ const CONTROL_TIMEOUT_MS = 30_000;
 /** Flushing or snapshotting a large partition takes a long time. */
 const FLUSH_TIMEOUT_MS = 10 * 60_000;
 /**
- * The limit per node. A call's timeout runs from its start, so with thousands of concurrent calls most would time out,
- * and the node would be reported as unreachable.
+ * The limit per node. A call's timeout runs from its start, so with thousands of concurrent calls most would
+ * time out, and the node would be reported as unreachable.
  */
 const CALLS_AT_A_TIME = 64;
 
@@ -134,8 +134,8 @@ export class GrpcRestateCluster implements RestateCluster {
       asked = [...found].filter((address) => !seen.has(address));
     }
     const nodes = withoutFormerAddresses(onceEach([...seen.values()]), this.#names);
-    // Update both sets together. Otherwise a concurrent call would count a node's second address as an unreachable
-    // node.
+    // Update both sets together. Otherwise a concurrent call would count a node's second address as an
+    // unreachable node.
     for (const address of found) this.#found.add(address);
     this.#others = new Set(this.#known().filter((known) => nodes.every(({ address }) => address !== known)));
     return nodes;
@@ -186,8 +186,8 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async answers(partitionId: number): Promise<PartitionAnswer> {
-    // Hundreds of partitions are called concurrently. They share one query, because a query for each would overload the
-    // nodes.
+    // Hundreds of partitions are called concurrently. They share one query, because a query for each would
+    // overload the nodes.
     this.#view ??= this.#viewOfClients().finally(() => {
       this.#view = undefined;
     });
@@ -347,7 +347,10 @@ export class GrpcRestateCluster implements RestateCluster {
     this.#client.close();
   }
 
-  /** Calls the cluster controller through the first capable node, which must have joined and have the admin role. */
+  /**
+   * Calls the cluster controller through the first capable node, which must have joined and have the admin
+   * role.
+   */
   async #control<Reply extends object>(
     verb: string,
     request: object,

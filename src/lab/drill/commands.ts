@@ -29,7 +29,10 @@ import { findScenario, missingFor, restateProgram, SCENARIOS } from './scenarios
 import { type ShadowResult, shadow, shadowText } from './shadow.ts';
 import { PROVEN, type Told } from './truth.ts';
 
-/** `drill run SCENARIO`. Exits with 0 only if every loss was stated and accepted, and the verdicts were correct. */
+/**
+ * `drill run SCENARIO`. Exits with 0 only if every loss was stated and accepted, and the verdicts were
+ * correct.
+ */
 export const drillRunCommand: Command<App, 'drill run'> = async (app, [name = ''], options) => {
   const scenario = findScenario(name);
   const seed = options.count('seed') ?? app.random.below(1_000_000);
@@ -145,8 +148,8 @@ export const drillListCommand: Command<App> = async (app) => {
 };
 
 /**
- * `drill shadow`: shows what a rebuild of this cluster would produce now, without changing the cluster. The exit code
- * is:
+ * `drill shadow`: shows what a rebuild of this cluster would produce now, without changing the cluster. The
+ * exit code is:
  *
  *   - 0 if the rebuilt chains are proven and match the MetaStore.
  *   - 3 if the rebuild would not be proven, or a chain changed during the check.
@@ -195,8 +198,8 @@ async function runDrill(
     } else story = await play(scenario, await setNative(stage, scenario), tell);
   } catch (error) {
     const last = result.steps.at(-1);
-    // Rethrow an interrupt, because it says nothing about the recovery. A failed step is recorded in the result
-    // instead.
+    // Rethrow an interrupt, because it says nothing about the recovery. A failed step is recorded in the
+    // result instead.
     if (app.signal.aborted || last === undefined || last.ok) throw error;
     result.problems.push(`"${last.step}" failed: ${last.detail}`);
     result.ok = false;
@@ -280,7 +283,8 @@ function createStage(app: App, request: DrillRequest, steps: DrillResult['steps'
 }
 
 /**
- * Returns a seeded generator (mulberry32) of integers in [0, bound), so that a drill's random choices are repeatable.
+ * Returns a seeded generator (mulberry32) of integers in [0, bound), so that a drill's random choices are
+ * repeatable.
  */
 function seededNumbers(seed: number): (bound: number) => number {
   let state = seed >>> 0;

@@ -15,7 +15,9 @@ import { judge, type ReadBack } from './truth.ts';
 
 const FIRST_ENTRIES = 2_000;
 
-/** Sets up a native cluster and a client that appends to it. Every acknowledged entry is read back at the end. */
+/**
+ * Sets up a native cluster and a client that appends to it. Every acknowledged entry is read back at the end.
+ */
 export async function setNative(stage: DrillStage, scenario: Scenario): Promise<Setting<Scene>> {
   const scene = await startCluster(stage, scenario.cluster);
   return {
@@ -56,7 +58,9 @@ async function begin(scene: Scene, scenario: Scenario): Promise<Clients> {
   };
 }
 
-/** Starts the cluster. If it needs a repository and none was given, it uses a directory next to the sandbox. */
+/**
+ * Starts the cluster. If it needs a repository and none was given, it uses a directory next to the sandbox.
+ */
 async function startCluster(stage: DrillStage, shape: ClusterShape): Promise<Scene> {
   const { app, request, step } = stage;
   const { servers, zones, durability, nodesetSize, minNodesetSize, minZones } = shape;
@@ -97,8 +101,8 @@ async function replace(scene: Scene, load: BackgroundLoad): Promise<void> {
 }
 
 /**
- * Returns the time of the first acknowledgement since `after`. If the background client gets none, a new client appends
- * an entry.
+ * Returns the time of the first acknowledgement since `after`. If the background client gets none, a new
+ * client appends an entry.
  */
 async function appendAgain(scene: Scene, load: BackgroundLoad, after: number) {
   if (load.isRunning()) {
@@ -136,8 +140,8 @@ async function readBack(scene: Scene): Promise<ReadBack> {
 const POLL_MS = 20;
 
 /**
- * Polls the client's recorded acknowledgements until `wanted` returns a value. Returns `undefined` if the client stops
- * first.
+ * Polls the client's recorded acknowledgements until `wanted` returns a value. Returns `undefined` if the
+ * client stops first.
  */
 async function acknowledgement<T>(
   scene: Scene,
@@ -159,7 +163,10 @@ interface BackgroundLoad {
   isRunning(): boolean;
 }
 
-/** The pause between appends. At full speed, the client would take CPU time from the recovery that is being timed. */
+/**
+ * The pause between appends. At full speed, the client would take CPU time from the recovery that is being
+ * timed.
+ */
 const PACE_MS = 50;
 
 /** Starts a client that appends throughout the disaster and knows nothing about it. */

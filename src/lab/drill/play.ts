@@ -24,8 +24,8 @@ export interface Clients {
   /** Returns the time of the first acknowledgement that any client received since `at`. */
   answeredSince(at: number): Promise<number>;
   /**
-   * Stops the clients and checks which of their writes survived. If `isBack` is true, it also checks that the control
-   * plane works.
+   * Stops the clients and checks which of their writes survived. If `isBack` is true, it also checks that the
+   * control plane works.
    */
   end(operator: Operator, isBack: boolean, recovery: Recovery): Promise<Oracle>;
 }
@@ -43,9 +43,9 @@ export interface Story {
 }
 
 /**
- * Runs a scenario: builds up a history, causes the disaster under load, and runs the playbook. The recovery gets none
- * of the drill's knowledge of the disaster. At the end, the claims of the recovery are compared with what really
- * happened. `tell` receives each part of the result as soon as it is known.
+ * Runs a scenario: builds up a history, causes the disaster under load, and runs the playbook. The recovery
+ * gets none of the drill's knowledge of the disaster. At the end, the claims of the recovery are compared
+ * with what really happened. `tell` receives each part of the result as soon as it is known.
  */
 export async function play<S extends DrillStage>(
   scenario: ScenarioOn<S>,
@@ -119,7 +119,10 @@ function playbookTimes(records: readonly JournalRecord[], playbook: Playbook) {
   return {
     /** When the first plan was ready for review. */
     plannedAt: events.find(({ event }) => event.type === 'planned')?.at,
-    /** When the last step that makes the log available again finished. Steps that restore redundancy come later. */
+    /**
+     * When the last step that makes the log available again finished. Steps that restore redundancy come
+     * later.
+     */
     recoveredAt: events.findLast(({ event }) => event.type === 'finished' && event.outcome !== 'left out')
       ?.at,
     completedAt: records.findLast((record) => record.type === 'end' && record.outcome === 'done')?.at,

@@ -32,7 +32,10 @@ export async function findOperator(stage: DrillStage, id: string): Promise<Opera
   return { app, runner, results, playbook, playbooks: known.map((one) => one.playbook) };
 }
 
-/** Plans and applies one command as an operator would. Scenarios use it to set up the history before a disaster. */
+/**
+ * Plans and applies one command as an operator would. Scenarios use it to set up the history before a
+ * disaster.
+ */
 export async function operate({ runner }: Operator, ...command: string[]): Promise<void> {
   const { file } = await runner.plan(command);
   await runner.apply(file, async () => true);
@@ -58,7 +61,10 @@ export async function detect({ app }: DrillStage, { runner, playbook }: Operator
   );
 }
 
-/** Runs the playbook unattended. When the playbook waits for a manual action, the scenario's `byHand` performs it. */
+/**
+ * Runs the playbook unattended. When the playbook waits for a manual action, the scenario's `byHand` performs
+ * it.
+ */
 export async function recover<S extends DrillStage>(scene: S, scenario: ScenarioOn<S>, operator: Operator) {
   const { app, playbook, playbooks } = operator;
   const runner: Runner = {
@@ -82,7 +88,10 @@ export async function recover<S extends DrillStage>(scene: S, scenario: Scenario
   return { runId, ended: outcome, records, applied: await appliedSince(app, head.at) };
 }
 
-/** Returns the plans that were applied since the playbook began, oldest first. Earlier plans belong to the preparation. */
+/**
+ * Returns the plans that were applied since the playbook began, oldest first. Earlier plans belong to the
+ * preparation.
+ */
 async function appliedSince(app: App, since: number): Promise<AnyPlan[]> {
   const store = app.runs(await app.anyConfig());
   const applied: AnyPlan[] = [];

@@ -39,7 +39,9 @@ export async function setRestate(
         await settle(cluster, app.clock, app.signal);
         await bank.openAccounts();
         await upgradeWithJobsInFlight(bank);
-        const detail = `two accounts in each of ${PARTITIONS} partitions; two deployments, with jobs pinned to the older one`;
+        const detail =
+          `two accounts in each of ${PARTITIONS} partitions; two deployments, ` +
+          'with jobs pinned to the older one';
         return { value: undefined, detail };
       });
       await step('payments with reconfigurations', async () => {
@@ -146,7 +148,8 @@ const NODES = 3;
 const PARTITIONS = 3;
 
 /**
- * Waits until every node responds. A node listens before it can respond, and a real operator would not look that early.
+ * Waits until every node responds. A node listens before it can respond, and a real operator would not look
+ * that early.
  */
 async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promise<void> {
   const listSilent = async () => (await cluster.observe()).filter(({ answer }) => answer.kind !== 'answered');
@@ -158,7 +161,10 @@ async function allAnswer(cluster: RestateCluster, { clock, signal }: App): Promi
   );
   if (silent.length === 0) return;
   throw new DrError('E_UNREACHABLE', {
-    message: `${silent.map(({ address }) => address).join(', ')} was restarted but does not answer. This is a problem of this machine, and not part of the scenario. The node's output is in the drill's directory.`,
+    message:
+      `${silent.map(({ address }) => address).join(', ')} was restarted but does not answer. ` +
+      'This is a problem of this machine, and not part of the scenario. ' +
+      "The node's output is in the drill's directory.",
     hint: 'Run the drill again.',
   });
 }

@@ -4,8 +4,8 @@ import type { Allowance, Judgement } from '../sandbox/restate/bank/judge.ts';
 import { type Claims, findWrongClaims, statedLoss, type Told } from './truth.ts';
 
 /**
- * The tails of the logs, listed by partition. Every payment that was acknowledged before `at` has all its records below
- * them.
+ * The tails of the logs, listed by partition. Every payment that was acknowledged before `at` has all its
+ * records below them.
  */
 export interface Checkpoint {
   readonly at: number;
@@ -13,8 +13,8 @@ export interface Checkpoint {
 }
 
 /**
- * Translates the log positions that the applied plans stated as lost into the payments that may be damaged. `until` is a time
- * after the disaster and before the recovery. This function is pure.
+ * Translates the log positions that the applied plans stated as lost into the payments that may be damaged.
+ * `until` is a time after the disaster and before the recovery. This function is pure.
  */
 export function findAllowance(
   applied: readonly AnyPlan[],
@@ -48,7 +48,8 @@ export function judgeRecovery(
   acknowledged: number,
 ): Told {
   const { expect, verdict, disasterAt } = words;
-  // The tails that the log-servers recorded before they died vary from run to run, and sometimes suffice for a proof.
+  // The tails that the log-servers recorded before they died vary from run to run, and sometimes suffice for
+  // a proof.
   const isProven = expect.verdict === 'unproven' && verdict === 'proven' && lost.length === 0;
   const problems = [
     ...findWrongClaims(isProven ? { ...words, verdict: 'unproven' } : words, {

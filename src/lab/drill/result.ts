@@ -18,8 +18,8 @@ export const drillListSchema = z.object({
 const phase = z.number().nullable();
 
 /**
- * When the recovery reached each phase, in milliseconds after the disaster. `null` if a phase was not reached or not
- * needed.
+ * When the recovery reached each phase, in milliseconds after the disaster. `null` if a phase was not reached
+ * or not needed.
  */
 const drillPhasesSchema = z.object({
   /** `assess` showed the disaster, and the playbook's conditions were met. */
@@ -67,7 +67,10 @@ export const drillResultSchema = z.object({
   lost: z.array(z.object({ from: positionSchema, to: positionSchema })),
   /** The positions that the plans, before they were applied, said might be lost. */
   statedLoss: z.array(z.object({ from: positionSchema, to: positionSchema.exactOptional() })),
-  /** The number of appends whose outcome the client never learned. They count as neither acknowledged nor lost. */
+  /**
+   * The number of appends whose outcome the client never learned. They count as neither acknowledged nor
+   * lost.
+   */
   unknownEntries: z.number().nullable(),
   /** Restate only: how many invocations the recovery listed as stuck and the drill then killed. */
   killedInvocations: z.number().exactOptional(),

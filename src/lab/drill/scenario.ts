@@ -49,7 +49,10 @@ export interface ClusterShape {
   readonly repository: 'required' | 'best-effort' | 'only if given';
 }
 
-/** A simulated operator. It uses the same commands and playbook engine as a real one, with answers given in advance. */
+/**
+ * A simulated operator. It uses the same commands and playbook engine as a real one, with answers given in
+ * advance.
+ */
 export interface Operator {
   readonly app: App;
   readonly runner: CliRunner;
@@ -61,13 +64,18 @@ export interface Operator {
 
 export type Answers = Readonly<Record<string, string | readonly string[]>>;
 
-/** The parts of a scenario that are common to all kinds of cluster. `S` is the stage with its running cluster. */
+/**
+ * The parts of a scenario that are common to all kinds of cluster. `S` is the stage with its running cluster.
+ */
 export interface ScenarioOn<S> {
   readonly name: string;
   readonly title: string;
   readonly about: string;
   readonly playbook: string;
-  /** Sets up the history that precedes the disaster, such as an earlier recovery or an old copy of the MetaStore. */
+  /**
+   * Sets up the history that precedes the disaster, such as an earlier recovery or an old copy of the
+   * MetaStore.
+   */
   prepare?(scene: S, operator: Operator): Promise<string>;
   /** Causes the disaster on the real processes, and returns a description of it. */
   disaster(scene: S, operator: Operator): Promise<string>;
@@ -76,7 +84,8 @@ export interface ScenarioOn<S> {
   /** Performs the manual action that the playbook waits for. It is called each time the playbook waits. */
   byHand?(scene: S): Promise<void>;
   /**
-   * Makes additional checks at the end. Throws if one fails, and otherwise returns a description of what was verified.
+   * Makes additional checks at the end. Throws if one fails, and otherwise returns a description of what was
+   * verified.
    */
   afterwards?(scene: S, operator: Operator): Promise<string>;
   /** Defaults to `PROVEN`. */
@@ -86,8 +95,9 @@ export interface ScenarioOn<S> {
 export interface Scenario extends ScenarioOn<Scene> {
   readonly cluster: ClusterShape;
   /**
-   * Prevents the background client from reconfiguring the log, as clients normally do. Otherwise it would finish a
-   * crashed client's work before the assessment, and the playbook would have nothing to recover from.
+   * Prevents the background client from reconfiguring the log, as clients normally do. Otherwise it would
+   * finish a crashed client's work before the assessment, and the playbook would have nothing to recover
+   * from.
    */
   readonly clients?: 'only wait';
   /** A new, empty cluster replaces the lost one, and the clients of the old cluster are stopped. */
@@ -103,7 +113,10 @@ export interface RestateScene extends DrillStage {
   readonly logs: readonly string[];
   kill(...ids: string[]): Promise<void>;
   start(...ids: string[]): Promise<void>;
-  /** Empties the metadata store, except for its first `keep` members. Returns the members whose data was deleted. */
+  /**
+   * Empties the metadata store, except for its first `keep` members. Returns the members whose data was
+   * deleted.
+   */
   loseMetadata(options: { readonly stayDown: boolean; readonly keep: number }): Promise<readonly string[]>;
   readonly volumes: Volumes;
   /** Points the clients, the operator, `cluster` and `request.dir` at another sandbox. */
@@ -118,8 +131,8 @@ export interface RestateScenario extends ScenarioOn<RestateScene> {
     readonly backup: 'stale' | 'none';
   };
   /**
-   * With `pause`, calls stop before the disaster, so that every record is applied wherever it can be. They resume after
-   * the disaster.
+   * With `pause`, calls stop before the disaster, so that every record is applied wherever it can be. They
+   * resume after the disaster.
    */
   readonly callers: 'call on' | 'pause';
   /** The disaster can leave invocations that never finish. The drill kills those that the recovery lists. */

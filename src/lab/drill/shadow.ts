@@ -12,9 +12,9 @@ import { planRebuild } from '../../verbs/rebuild-metastore/native/apply.ts';
 import type { RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**
- * Simulates losing the MetaStore now, with no backup. It rebuilds the chains from the LogServers alone into a temporary
- * MetaStore, and compares them with the live one. It writes nothing to the live cluster: no fence, claim or seal. A
- * chain can therefore change during the check, in which case the check is repeated once.
+ * Simulates losing the MetaStore now, with no backup. It rebuilds the chains from the LogServers alone into a
+ * temporary MetaStore, and compares them with the live one. It writes nothing to the live cluster: no fence,
+ * claim or seal. A chain can therefore change during the check, in which case the check is repeated once.
  */
 export async function shadow(cluster: Cluster, throwAway: () => Promise<MetaStore>): Promise<ShadowResult> {
   const first = await compareWithLive(cluster, await throwAway());
@@ -119,7 +119,9 @@ function segmentDiffers(registered: Segment, rebuilt: Segment): string[] {
   return [`Segment ${registered.index} would run ${range(rebuilt)} instead of ${range(registered)}.`];
 }
 
-/** The result of `drill shadow`: how the chains that a rebuild would produce now compare with the live ones. */
+/**
+ * The result of `drill shadow`: how the chains that a rebuild would produce now compare with the live ones.
+ */
 export const shadowResultSchema = z.object({
   ok: z.boolean(),
   cluster: z.object({ id: z.string(), name: z.string() }),
@@ -181,7 +183,8 @@ export function shadowText(result: ShadowResult): string {
     '  This was only a test. Nothing was written, and no fence was raised.',
     '',
     `Servers   ${servers.answered.length} answered${silent}`,
-    `Took      ${durationMs} ms: asking ${phases.observeMs}, planning ${phases.planMs}, restoring ${phases.restoreMs}, comparing ${phases.compareMs}`,
+    `Took      ${durationMs} ms: asking ${phases.observeMs}, planning ${phases.planMs}, ` +
+      `restoring ${phases.restoreMs}, comparing ${phases.compareMs}`,
     ...logs.flatMap(logText),
     '',
     `Next: ${NEXT[verdict]}`,
@@ -192,7 +195,8 @@ function logText(log: ShadowLog): string[] {
   const version = log.version === null ? 'no register' : `version ${log.version}`;
   return [
     '',
-    `Log ${log.logId}: ${log.verdict}; ${version}, ${log.same} of ${log.segments} segments the same; a rebuild would be ${log.rebuild}`,
+    `Log ${log.logId}: ${log.verdict}; ${version}, ${log.same} of ${log.segments} segments the same; ` +
+      `a rebuild would be ${log.rebuild}`,
     ...log.differences.flatMap((text) => folded(text, '  DIFFERS   ')),
     ...log.problems.flatMap((text) => folded(text, '  UNPROVEN  ')),
   ];

@@ -51,7 +51,9 @@ export function toVerdict(plan: AnyPlan): Verdict {
   }
 }
 
-/** Returns the ranges of this log in which, according to the plan, acknowledged entries are or may be lost. */
+/**
+ * Returns the ranges of this log in which, according to the plan, acknowledged entries are or may be lost.
+ */
 export function statedLoss(plan: AnyPlan, logId: LogId): Interval[] {
   switch (plan.kind) {
     case 'rebuild-metastore':
@@ -115,8 +117,8 @@ export function longestSilence(
 }
 
 /**
- * A partial result. A drill adds each part as soon as it is known, so a drill that ends early still reports what it
- * learned.
+ * A partial result. A drill adds each part as soon as it is known, so a drill that ends early still reports
+ * what it learned.
  */
 export type Told = Partial<Omit<DrillResult, 'steps'>>;
 
@@ -177,7 +179,8 @@ export function judge(words: Claims, { lost, acked }: ReadBack): Told {
   const problems = listOf(
     ...findWrongClaims(words, { lost: lost.length, what: 'entries' }),
     unstated.length > 0 &&
-      `${unstated.length} acknowledged entries are gone although no plan reported them, the first at ${unstated[0]}.`,
+      `${unstated.length} acknowledged entries are gone although no plan reported them, ` +
+        `the first at ${unstated[0]}.`,
   );
   return {
     problems,

@@ -102,7 +102,8 @@ function sandboxText(out: Output, found: SandboxStatus): string {
         ...(found.zookeeper?.members.map(row('ZooKeeper')) ?? []),
       ],
     ),
-    `${found.logs.length === 0 ? 'no logs' : logsText(found.logs)}${found.repository === null ? '' : `, repository ${found.repository}`}`,
+    `${found.logs.length === 0 ? 'no logs' : logsText(found.logs)}` +
+      `${found.repository === null ? '' : `, repository ${found.repository}`}`,
     `Next: \`vlog-dr assess --config ${shellText([found.config])}\``,
   ].join('\n');
 }
@@ -118,7 +119,9 @@ export const corrupt: Command<App, 'sandbox corrupt'> = async (app, [server = ''
   app.out.result(
     result,
     () =>
-      `${positions.length} entries of log ${logId} are damaged on ${server}, the first at ${positions[0]}. The server was restarted, and has not detected the damage. \`vlog-dr verify\` finds it.`,
+      `${positions.length} entries of log ${logId} are damaged on ${server}, ` +
+      `the first at ${positions[0]}. The server was restarted, and has not detected the damage. ` +
+      '`vlog-dr verify` finds it.',
   );
   return EXIT.done;
 };
@@ -130,7 +133,8 @@ export const strand: Command<App, 'sandbox strand'> = async (app, _, options) =>
   app.out.result(
     { dir: sandbox.dir, ...result },
     () =>
-      `Log ${logId}: loglet ${result.sealed} is sealed, and its successor ${result.orphan} was not installed, as if the reconfiguring client had crashed.`,
+      `Log ${logId}: loglet ${result.sealed} is sealed, ` +
+      `and its successor ${result.orphan} was not installed, as if the reconfiguring client had crashed.`,
   );
   return EXIT.done;
 };
@@ -268,8 +272,8 @@ function parseRequest(options: Options<'sandbox up'>): UpRequest {
     policy: {
       durability: options.text('durability') ?? 'all',
       nodesetSize,
-      // The default tolerates the loss of any minority of the servers: the majority can host a successor loglet, and
-      // the minority cannot.
+      // The default tolerates the loss of any minority of the servers: the majority can host a successor
+      // loglet, and the minority cannot.
       minNodesetSize:
         options.count('minNodesetSize', 1) ?? Math.min(nodesetSize, Math.floor(servers / 2) + 1),
       minZones: 0,
@@ -279,7 +283,9 @@ function parseRequest(options: Options<'sandbox up'>): UpRequest {
   };
 }
 
-/** `sandbox load`: appends entries and records the acknowledged ones. It stops cleanly when it is interrupted. */
+/**
+ * `sandbox load`: appends entries and records the acknowledged ones. It stops cleanly when it is interrupted.
+ */
 export const sandboxLoadCommand: Command<App, 'sandbox load'> = async (app, _, options) => {
   const opened = await openSandbox(options.required('dir'));
   if (opened.state.restate !== undefined) {
@@ -316,7 +322,8 @@ function summaryText(summary: LoadSummary): string {
   const { acknowledged, entries, failed, unknown, reconfigurations, first, last } = summary;
   const where = first === null || last === null ? '' : ` at ${first}–${last}`;
   return [
-    `${acknowledged} of ${entries} entries of log ${summary.logId} acknowledged${where}, in ${(summary.elapsedMs / 1000).toFixed(1)} s.`,
+    `${acknowledged} of ${entries} entries of log ${summary.logId} acknowledged${where}, ` +
+      `in ${(summary.elapsedMs / 1000).toFixed(1)} s.`,
     `${failed} certainly not in the log, ${unknown} unknown, ${reconfigurations} reconfigurations.`,
     `Next: \`vlog-dr verify --acked ${shellText([summary.ackedFile])}\``,
   ].join('\n');

@@ -21,8 +21,8 @@ import { answers, killProcess, startProcess } from './processes.ts';
 import type { CopiedMetaStore, Corrupted, Stranded } from './results.ts';
 
 /**
- * Simulates silent disk corruption. Kills the server, flips bits in its oldest entries of a log in the data file, and
- * restarts it. The damage goes unnoticed until the entries are read.
+ * Simulates silent disk corruption. Kills the server, flips bits in its oldest entries of a log in the data
+ * file, and restarts it. The damage goes unnoticed until the entries are read.
  */
 export async function corruptEntries(
   access: SandboxAccess,
@@ -37,7 +37,9 @@ export async function corruptEntries(
   await startLogServerMember(access, server);
   if (positions.length > 0) return { dir: sandbox.dir, server, logId, positions };
   throw new DrError('E_USAGE', {
-    message: `${server} holds no entry of log ${logId} that could be damaged. The server was restarted, and its data is unchanged.`,
+    message:
+      `${server} holds no entry of log ${logId} that could be damaged. ` +
+      'The server was restarted, and its data is unchanged.',
     hint: '`vlog-dr assess` shows which servers have copies of which log.',
   });
 }
@@ -61,7 +63,10 @@ async function oldestEntries(dataDir: string, logId: LogId, count: number): Prom
   }
 }
 
-/** Damages every occurrence of each payload in the file, because unused pages may still hold older copies of it. */
+/**
+ * Damages every occurrence of each payload in the file, because unused pages may still hold older copies of
+ * it.
+ */
 async function flipBits(dataFile: string, entries: readonly Entry[]): Promise<Position[]> {
   const bytes = await readFile(dataFile);
   const file = await open(dataFile, 'r+');
@@ -149,8 +154,9 @@ async function requireCopy(sandbox: Sandbox): Promise<string> {
 class Died extends Error {}
 
 /**
- * Simulates a client that crashes in the middle of a reconfiguration. Every step before the install runs on the real
- * servers, and no later step does. The log accepts no appends until another client finishes the reconfiguration.
+ * Simulates a client that crashes in the middle of a reconfiguration. Every step before the install runs on
+ * the real servers, and no later step does. The log accepts no appends until another client finishes the
+ * reconfiguration.
  */
 export async function strandLog({ cluster }: Connection, logId: LogId): Promise<Stranded> {
   let orphan: LogletId | null = null;

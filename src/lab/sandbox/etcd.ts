@@ -11,7 +11,10 @@ import { metaStoreDataOf, type Sandbox, urlOf } from './layout.ts';
 import { answers, isMajorityRunning, startProcess } from './processes.ts';
 import type { SandboxState } from './results.ts';
 
-/** A member does not respond until it has found a majority. If no majority is running, stop waiting after this time. */
+/**
+ * A member does not respond until it has found a majority. If no majority is running, stop waiting after this
+ * time.
+ */
 const ALONE_MS = 3_000;
 
 type EtcdMember = Extract<SandboxState['metaStore'], { kind: 'etcd' }>['members'][number];
@@ -22,11 +25,16 @@ export async function etcdProgram(): Promise<string> {
   if (path !== undefined) return path;
   throw new DrError('E_PROGRAM_MISSING', {
     message: 'There is no `etcd` in PATH. Nothing was started.',
-    hint: 'Install it (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), or use `--metastore file`.',
+    hint:
+      'Install it (Debian, Ubuntu: `apt-get install etcd-server`; macOS: `brew install etcd`), ' +
+      'or use `--metastore file`.',
   });
 }
 
-/** Starts a member at its own addresses, with its existing data if it has any, and waits until it serves requests. */
+/**
+ * Starts a member at its own addresses, with its existing data if it has any, and waits until it serves
+ * requests.
+ */
 export async function startEtcdMember(
   { sandbox, clock }: { readonly sandbox: Sandbox; readonly clock: Clock },
   id: string,
@@ -64,7 +72,10 @@ export function describeEtcdMember({ id, port, peerPort }: EtcdMember) {
   return { name: id, clientUrl: urlOf(port), peerUrl: urlOf(peerPort), dataDir: `metastore/${id}` };
 }
 
-/** The request timeout. etcd drops a membership change that coincides with an election, and never responds to it. */
+/**
+ * The request timeout. etcd drops a membership change that coincides with an election, and never responds to
+ * it.
+ */
 const REJOIN_ASK_MS = 2_000;
 const POLL_MS = 250;
 /** etcd refuses new members until all existing members have been healthy for several seconds. */
@@ -79,9 +90,9 @@ const memberListSchema = z.object({
 type Listed = z.infer<typeof memberListSchema>;
 
 /**
- * Rejoins a member that lost its data. It must not return under its old identity, because it has forgotten its votes,
- * so the other members remove it and add a new one. Returns the `--initial-cluster` value to join with. Returns
- * `undefined` if no other member responds, in which case the cluster is only now being formed.
+ * Rejoins a member that lost its data. It must not return under its old identity, because it has forgotten
+ * its votes, so the other members remove it and add a new one. Returns the `--initial-cluster` value to join
+ * with. Returns `undefined` if no other member responds, in which case the cluster is only now being formed.
  */
 async function joinAnew(
   member: EtcdMember,
@@ -99,7 +110,10 @@ async function joinAnew(
   return clusterOf(await replace(member, living, clock), members);
 }
 
-/** Removes the old member and then adds the new one. Each step is retried until the member list shows its effect. */
+/**
+ * Removes the old member and then adds the new one. Each step is retried until the member list shows its
+ * effect.
+ */
 async function replace(member: EtcdMember, living: readonly EtcdMember[], clock: Clock): Promise<Listed> {
   const change = async (tries: number): Promise<Listed> => {
     const asked = living[tries % living.length] ?? member;
@@ -133,7 +147,9 @@ function clusterOf(listed: Listed, members: readonly EtcdMember[]): string {
 
 function notTaken({ id }: EtcdMember, why: string, cause?: unknown): DrError {
   return new DrError('E_UNREACHABLE', {
-    message: `${id} has no data, and the running members could not add it again (${why}). It was not started, and their data is unchanged.`,
+    message:
+      `${id} has no data, and the running members could not add it again (${why}). ` +
+      'It was not started, and their data is unchanged.',
     hint: 'etcd cannot add members without a majority. `sandbox lose-metastore` starts an empty etcd.',
     context: { id },
     cause,

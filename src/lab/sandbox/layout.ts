@@ -57,7 +57,9 @@ export async function openSandbox(directory: string): Promise<Sandbox> {
   const decoded = decodeJson(sandboxStateSchema, text);
   if (decoded.ok) return { dir, state: decoded.value };
   throw new DrError('E_USAGE', {
-    message: `${paths.state(dir)} is damaged or was written by another version. Nothing was done; processes of the sandbox may be running.`,
+    message:
+      `${paths.state(dir)} is damaged or was written by another version. ` +
+      'Nothing was done; processes of the sandbox may be running.',
     hint: `Their process ids are in ${join(dir, 'run')}.`,
     context: { dir },
   });
@@ -85,7 +87,10 @@ export function memberDataDir(sandbox: Sandbox, id: string): string {
   return isMetaStore ? metaStoreDataOf(sandbox, id) : paths.logServerData(sandbox.dir, id);
 }
 
-/** Returns the ids of all members: the application's service, the LogServers, and the MetaStore and ZooKeeper members. */
+/**
+ * Returns the ids of all members: the application's service, the LogServers, and the MetaStore and ZooKeeper
+ * members.
+ */
 export function memberIds({ state }: Sandbox): string[] {
   const services = state.restate === undefined ? [] : [state.restate.counters];
   const ensemble = state.zookeeper?.members ?? [];
@@ -108,7 +113,8 @@ export function requireMember(sandbox: Sandbox, id: string): MemberKind {
 }
 
 /**
- * Returns the LogServers of a zone, which may be named with or without its region. Throws `E_USAGE` if there are none.
+ * Returns the LogServers of a zone, which may be named with or without its region. Throws `E_USAGE` if there
+ * are none.
  */
 export function serversOfZone({ state }: Sandbox, zone: string): string[] {
   const zones = [...new Set(state.logServers.map((server) => zoneOf(server.location)))];

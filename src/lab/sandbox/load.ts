@@ -32,8 +32,8 @@ const BATCH = 50;
 const RETRY_MS = 200;
 
 /**
- * Appends numbered entries, and writes each acknowledgement to the file before counting it. If the load is killed, the
- * file may lack an acknowledged entry, but it never lists an entry that was not acknowledged.
+ * Appends numbered entries, and writes each acknowledgement to the file before counting it. If the load is
+ * killed, the file may lack an acknowledged entry, but it never lists an entry that was not acknowledged.
  */
 export async function runLoad(options: LoadOptions): Promise<LoadSummary> {
   const file = await orDiskError(options.ackedFile, () => open(options.ackedFile, 'a'));

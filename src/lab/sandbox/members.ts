@@ -12,13 +12,19 @@ import { startZooKeeperMember } from './zookeeper.ts';
 
 type Connector = Pick<App, 'connectTo' | 'clock'>;
 
-/** A sandbox with drivers for its members, created from its own configuration. The sandbox commands work on this. */
+/**
+ * A sandbox with drivers for its members, created from its own configuration. The sandbox commands work on
+ * this.
+ */
 export interface SandboxAccess extends Startable {
   readonly logServers: ReadonlyMap<ServerId, LogServer>;
   readonly metaStore: MetaStore;
 }
 
-/** Starts a LogServer at its own address and waits until it responds. Formats a new store if the server has none. */
+/**
+ * Starts a LogServer at its own address and waits until it responds. Formats a new store if the server has
+ * none.
+ */
 export async function startLogServerMember(access: SandboxAccess, id: string): Promise<void> {
   const { sandbox, logServers } = access;
   const member = sandbox.state.logServers.find((one) => one.id === id);
@@ -56,8 +62,8 @@ async function answers(ask: () => Promise<unknown>): Promise<boolean> {
 }
 
 /**
- * Opens a sandbox and connects to its members. It uses the sandbox's own configuration, even if the command line names
- * another.
+ * Opens a sandbox and connects to its members. It uses the sandbox's own configuration, even if the command
+ * line names another.
  */
 export async function accessSandbox(
   app: Connector,

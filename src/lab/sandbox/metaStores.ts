@@ -36,19 +36,21 @@ export const METASTORES: Readonly<Record<MetaStoreKind, Kind>> = {
       return { kind: 'etcd', members };
     },
     copyHint:
-      'For etcd, run `etcdctl snapshot save copy.db`, and then `vlog-dr force-new-cluster --snapshot copy.db`.',
+      'For etcd, run `etcdctl snapshot save copy.db`, ' +
+      'and then `vlog-dr force-new-cluster --snapshot copy.db`.',
   },
   zookeeper: {
     requireProgram: findZooKeeper,
     design: async () => ({ kind: 'zookeeper', members: await designEnsemble('m') }),
     copyHint:
-      'For ZooKeeper, copy the data directory of a stopped member, and pass the copy to `vlog-dr force-new-cluster --data-dir DIR`.',
+      'For ZooKeeper, copy the data directory of a stopped member, ' +
+      'and pass the copy to `vlog-dr force-new-cluster --data-dir DIR`.',
   },
 };
 
 /**
- * Returns the `metaStore` section of the sandbox's configuration. It lists the local members, so that `force-new-cluster`
- * can run the steps that operators would have to run on real hosts.
+ * Returns the `metaStore` section of the sandbox's configuration. It lists the local members, so that
+ * `force-new-cluster` can run the steps that operators would have to run on real hosts.
  */
 export function configureMetaStore({ kind, members }: MetaStoreState, zones: readonly string[]): object {
   const endpoints = members.map(({ port }) => urlOf(port));

@@ -22,8 +22,8 @@ interface Start {
 type MemberState = 'running' | 'paused' | 'stopped';
 
 /**
- * Starts a member in the background, records the process so that later commands can find it, and polls until it is
- * ready.
+ * Starts a member in the background, records the process so that later commands can find it, and polls until
+ * it is ready.
  */
 export async function startProcess(
   { sandbox, clock }: Pick<Startable, 'sandbox' | 'clock'>,

@@ -102,8 +102,8 @@ const zooKeeperMember = z.strictObject({ id, port, peerPort: port, electionPort:
 export type ZooKeeperMember = z.infer<typeof zooKeeperMember>;
 
 /**
- * `sandbox.json`, which lists the members of a sandbox. `up` and `replace` write it. Running processes are recorded in
- * separate files.
+ * `sandbox.json`, which lists the members of a sandbox. `up` and `replace` write it. Running processes are
+ * recorded in separate files.
  */
 export const sandboxStateSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -123,7 +123,9 @@ export const sandboxStateSchema = z.strictObject({
   /** The ensemble for ZooKeeper loglets. It is never the ensemble of the MetaStore. */
   zookeeper: z.strictObject({ members: z.array(zooKeeperMember).min(1) }).exactOptional(),
   repository: z.string().exactOptional(),
-  /** Restate only: how to reach an S3 repository. The configuration is written again when a node is replaced. */
+  /**
+   * Restate only: how to reach an S3 repository. The configuration is written again when a node is replaced.
+   */
   s3: z
     .object({
       endpoint: z.string().exactOptional(),
@@ -135,8 +137,8 @@ export const sandboxStateSchema = z.strictObject({
   /** The options that the sandbox was created with. */
   madeWith: z.record(z.string(), z.string()).exactOptional(),
   /**
-   * Present for a Restate cluster. Its LogServers are nodes with additional ports, and the counters service is deployed
-   * on it.
+   * Present for a Restate cluster. Its LogServers are nodes with additional ports, and the counters service
+   * is deployed on it.
    */
   restate: z
     .strictObject({

@@ -48,8 +48,8 @@ export async function upSandbox(app: App, request: UpRequest): Promise<SandboxSt
 }
 
 /**
- * Creates a sandbox, or restarts a stopped one. If a new sandbox fails to start completely, it is stopped, so that no
- * untracked process keeps running.
+ * Creates a sandbox, or restarts a stopped one. If a new sandbox fails to start completely, it is stopped, so
+ * that no untracked process keeps running.
  */
 export async function makeSandbox(
   app: App,
@@ -96,8 +96,8 @@ async function startAll(app: App, dir: string): Promise<void> {
 }
 
 /**
- * Simulates a total loss by replacing the cluster with an empty one that has the same addresses and a new cluster id.
- * The clients' record of acknowledgements and the repository are kept.
+ * Simulates a total loss by replacing the cluster with an empty one that has the same addresses and a new
+ * cluster id. The clients' record of acknowledgements and the repository are kept.
  */
 export async function replaceCluster(app: App, dir: string): Promise<void> {
   const sandbox = await openSandbox(dir);
@@ -113,8 +113,8 @@ export async function replaceCluster(app: App, dir: string): Promise<void> {
 }
 
 /**
- * Admits every store with the first generation. That is correct because all stores are newly formatted and the cluster
- * has no generation yet.
+ * Admits every store with the first generation. That is correct because all stores are newly formatted and
+ * the cluster has no generation yet.
  */
 async function admitAll({ logServers }: SandboxAccess): Promise<void> {
   await Promise.all(
@@ -123,7 +123,9 @@ async function admitAll({ logServers }: SandboxAccess): Promise<void> {
       const answer = await server.admit(FIRST_GENERATION, storeId);
       if (answer.ok || answer.refusal.code === 'alreadyAdmitted') return;
       throw new DrError('E_UNEXPECTED', {
-        message: `${server.serverId} was formatted, but not admitted (${answer.refusal.code}). The sandbox holds no data.`,
+        message:
+          `${server.serverId} was formatted, but not admitted (${answer.refusal.code}). ` +
+          'The sandbox holds no data.',
       });
     }),
   );
@@ -141,8 +143,8 @@ async function restartSandbox(app: App, dir: string, asked: MadeWith = {}): Prom
 }
 
 /**
- * Rejects options that differ from those of the existing sandbox. A user who asks for 60 logs must not get an old
- * sandbox with one.
+ * Rejects options that differ from those of the existing sandbox. A user who asks for 60 logs must not get an
+ * old sandbox with one.
  */
 function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): void {
   const typed = (options: MadeWith) =>
@@ -151,8 +153,13 @@ function assertSame(dir: string, asked: MadeWith, made: MadeWith | undefined): v
   const other = typed(asked).filter((option) => !known.includes(option));
   if (other.length === 0) return;
   throw new DrError('E_EXISTS', {
-    message: `${dir} already holds a different sandbox: it was ${known.length === 0 ? '' : `made with ${known.join(' ')}, `}not made with ${other.join(' ')}. Nothing was started or changed.`,
-    hint: `\`vlog-dr sandbox up --dir ${shellText([dir])}\` starts the existing sandbox. For a different one, name a new directory.`,
+    message:
+      `${dir} already holds a different sandbox: it was ` +
+      `${known.length === 0 ? '' : `made with ${known.join(' ')}, `}not made with ${other.join(' ')}. ` +
+      'Nothing was started or changed.',
+    hint:
+      `\`vlog-dr sandbox up --dir ${shellText([dir])}\` starts the existing sandbox. ` +
+      'For a different one, name a new directory.',
     context: { dir },
   });
 }
@@ -199,8 +206,8 @@ interface SandboxPolicy {
 }
 
 /**
- * On loopback, a connection to a dead process is refused immediately. Only a paused process makes a request wait this
- * long.
+ * On loopback, a connection to a dead process is refused immediately. Only a paused process makes a request
+ * wait this long.
  */
 const TIMEOUTS = { requestMs: 2_000, appendMs: 15_000, suspectMs: 1_500 } as const;
 

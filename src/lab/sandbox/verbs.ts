@@ -78,7 +78,10 @@ export function killMembers(sandbox: Sandbox, ids: readonly string[], clock: Clo
   return changeEach(sandbox, ids, (id) => killProcess(sandbox, id, clock));
 }
 
-/** Sends a signal and waits until the members have left the state `before`, because signals arrive asynchronously. */
+/**
+ * Sends a signal and waits until the members have left the state `before`, because signals arrive
+ * asynchronously.
+ */
 function signalMembers(signal: NodeJS.Signals, before: 'running' | 'paused') {
   return (sandbox: Sandbox, ids: readonly string[], clock: Clock): Promise<VerbResult> =>
     changeEach(sandbox, ids, async (id) => {
@@ -101,7 +104,10 @@ export function wipeMembers(sandbox: Sandbox, ids: readonly string[], clock: Clo
   });
 }
 
-/** Starts the stopped members at their previous addresses. A wiped LogServer is formatted again, but not admitted. */
+/**
+ * Starts the stopped members at their previous addresses. A wiped LogServer is formatted again, but not
+ * admitted.
+ */
 export function startMembers(access: Startable, ids: readonly string[]): Promise<VerbResult> {
   return changeEach(access.sandbox, ids, async (id) => {
     if ((await readState(access.sandbox, id)).state === 'stopped') await access.start(id);
@@ -111,8 +117,8 @@ export function startMembers(access: Startable, ids: readonly string[]): Promise
 const GRACE_MS = 5_000;
 
 /**
- * Stops all processes gracefully, and kills those that do not exit in time. If the data is to be deleted, it kills them
- * immediately.
+ * Stops all processes gracefully, and kills those that do not exit in time. If the data is to be deleted, it
+ * kills them immediately.
  */
 export async function stopSandbox(
   sandbox: Sandbox,
@@ -136,8 +142,8 @@ async function startedIn({ dir }: Sandbox): Promise<string[]> {
 }
 
 /**
- * Kills the MetaStore members, deletes their data and starts empty ones at the same addresses, as an orchestrator
- * would. The first `keep` members continue to run with their data.
+ * Kills the MetaStore members, deletes their data and starts empty ones at the same addresses, as an
+ * orchestrator would. The first `keep` members continue to run with their data.
  */
 export async function loseMetaStore(
   access: Startable,
@@ -149,7 +155,8 @@ export async function loseMetaStore(
   const lost = ids.slice(options.keep);
   await Promise.all(lost.map((id) => killProcess(sandbox, id, clock)));
   for (const id of lost) await rm(metaStoreDataOf(sandbox, id), { recursive: true, force: true });
-  // If any member survives, the lost ones stay down, because the survivors would not recognize an empty member.
+  // If any member survives, the lost ones stay down, because the survivors would not recognize an empty
+  // member.
   const startedEmpty = options.stayDown || kept.length > 0 ? [] : lost;
   // Start them concurrently, because an etcd member waits for a majority.
   await Promise.all(startedEmpty.map((id) => access.start(id)));

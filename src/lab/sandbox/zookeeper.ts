@@ -32,8 +32,8 @@ export function describeZooKeeperMember({ id, port }: ZooKeeperMember, index: nu
 }
 
 /**
- * Starts a member of an ensemble, with its existing data if it has any. Waits until it serves clients or, if no
- * majority is running, until it responds.
+ * Starts a member of an ensemble, with its existing data if it has any. Waits until it serves clients or, if
+ * no majority is running, until it responds.
  */
 export async function startZooKeeperMember(
   { sandbox, clock }: Pick<Startable, 'sandbox' | 'clock'>,

@@ -19,9 +19,14 @@ export type Placed =
   | { readonly placed: 'no'; readonly error: DrError };
 
 export interface AppendOptions {
-  /** Whether to append a payload again if its outcome was unknown and it later proves not to be in the log. */
+  /**
+   * Whether to append a payload again if its outcome was unknown and it later proves not to be in the log.
+   */
   readonly retryUnknown: boolean;
-  /** Whether this client may seal a loglet whose sequencer is gone. If not, it waits for another client to do so. */
+  /**
+   * Whether this client may seal a loglet whose sequencer is gone. If not, it waits for another client to do
+   * so.
+   */
   readonly mayReconfigure: boolean;
 }
 
@@ -32,9 +37,9 @@ type Tried =
   | { readonly outcome: 'rejected'; readonly refusal?: Refusal; readonly cause?: Error };
 
 /**
- * Appends a batch in order, and follows the log through reconfigurations until the outcome of every payload is known or
- * the timeout expires. It always distinguishes "not stored" from "unknown", and retries only payloads that were not
- * stored.
+ * Appends a batch in order, and follows the log through reconfigurations until the outcome of every payload
+ * is known or the timeout expires. It always distinguishes "not stored" from "unknown", and retries only
+ * payloads that were not stored.
  */
 export async function appendBatch(
   ctx: LogContext,
@@ -58,8 +63,8 @@ export async function appendBatch(
 }
 
 /**
- * Sends the payloads until a sequencer accepts them or the deadline passes. It resends them only if they were certainly
- * not stored.
+ * Sends the payloads until a sequencer accepts them or the deadline passes. It resends them only if they were
+ * certainly not stored.
  */
 async function untilTaken(
   ctx: LogContext,
@@ -80,9 +85,9 @@ async function untilTaken(
 }
 
 /**
- * Returns the segment that accepts appends, after completing its activation if necessary. Entries that are sent to an
- * installed but inactive loglet would wait in its sequencer until their outcome became unknown. Once a loglet is known
- * to be active, it is not checked again.
+ * Returns the segment that accepts appends, after completing its activation if necessary. Entries that are
+ * sent to an installed but inactive loglet would wait in its sequencer until their outcome became unknown.
+ * Once a loglet is known to be active, it is not checked again.
  */
 async function activeSegment(ctx: LogContext, { mayReconfigure }: AppendOptions): Promise<Segment> {
   const segment = lastSegment(await ctx.view.usable());
@@ -103,7 +108,8 @@ async function tryOnce(ctx: LogContext, segment: Segment, payloads: readonly Uin
     if (!isPortError(error)) throw error;
     if (error.failure === 'unavailable' || error.failure === 'denied')
       return { outcome: 'rejected', cause: error };
-    // A corrupt response counts as no response: a server received the request and may have stored the entries.
+    // A corrupt response counts as no response: a server received the request and may have stored the
+    // entries.
     return { outcome: 'unknown', reason: error.message };
   }
 }
@@ -114,8 +120,8 @@ interface Suspicion {
 }
 
 /**
- * Handles a last loglet that accepts no appends, by waiting, completing its activation or reconfiguring. Returns the
- * error if this client cannot continue.
+ * Handles a last loglet that accepts no appends, by waiting, completing its activation or reconfiguring.
+ * Returns the error if this client cannot continue.
  */
 async function unblock(
   ctx: LogContext,
@@ -148,13 +154,14 @@ async function isInTheWay(
   const since = options.suspicion.since.get(logletId) ?? ctx.clock.now();
   options.suspicion.since.set(logletId, since);
   if (!options.mayReconfigure || options.tries === 0) return false;
-  // A refusal states the problem, so act on it now. A missing response may only mean that the network is slow.
+  // A refusal states the problem, so act on it now. A missing response may only mean that the network is
+  // slow.
   return refusal !== undefined || ctx.clock.now() - since >= ctx.patience.suspectMs;
 }
 
 /**
- * Resolves an unknown outcome once the loglet's end is final. Payloads below the end are in the log, whether or not
- * they were acknowledged. Payloads at or above it are certainly not, and are omitted from the result.
+ * Resolves an unknown outcome once the loglet's end is final. Payloads below the end are in the log, whether
+ * or not they were acknowledged. Payloads at or above it are certainly not, and are omitted from the result.
  */
 async function settle(
   ctx: LogContext,
@@ -184,7 +191,9 @@ function acknowledged(from: Position, count: number): Placed[] {
 function none(ctx: LogContext, tried: Exclude<Tried, { outcome: 'acknowledged' }>, count: number): Placed[] {
   const cause = tried.outcome === 'rejected' ? tried.cause : undefined;
   const error = new DrError('E_APPEND_FAILED', {
-    message: `${plural(count, 'entry')} ${inflect(count, 'is', 'are')} definitely not in log ${ctx.logId}, and may be appended again. ${whyNot(tried)}`,
+    message:
+      `${plural(count, 'entry')} ${inflect(count, 'is', 'are')} definitely not in log ${ctx.logId}, ` +
+      `and may be appended again. ${whyNot(tried)}`,
     ...(cause instanceof DrError && { hint: cause.hint }),
     ...(cause instanceof EnsembleSplit && cause.hint !== undefined && { hint: cause.hint }),
     context: { count },
@@ -201,8 +210,9 @@ function whyNot(tried: Exclude<Tried, { outcome: 'acknowledged' }>): string {
 }
 
 /**
- * The final end of a loglet. `gone` means that no end can ever show which entries are in the log: the loglet has left
- * the chain, or it has separate stripes and was ended with a loss, so that a stripe may have gaps below the end.
+ * The final end of a loglet. `gone` means that no end can ever show which entries are in the log: the loglet
+ * has left the chain, or it has separate stripes and was ended with a loss, so that a stripe may have gaps
+ * below the end.
  */
 export type FinalEnd = { readonly end: Position } | 'gone' | 'notYet';
 
@@ -215,8 +225,8 @@ export async function finalEnd(ctx: LogContext, chain: Chain, logletId: LogletId
 }
 
 /**
- * Makes the loglet's end final, or waits until `deadline` for another client to do so. A sequencer that left an outcome
- * unknown has stopped, so the log needs a reconfiguration in any case.
+ * Makes the loglet's end final, or waits until `deadline` for another client to do so. A sequencer that left
+ * an outcome unknown has stopped, so the log needs a reconfiguration in any case.
  */
 async function awaitFinalEnd(
   ctx: LogContext,
@@ -225,7 +235,8 @@ async function awaitFinalEnd(
 ): Promise<FinalEnd> {
   for (let tries = 0; ; tries += 1) {
     if (options.mayReconfigure && !(await tryReconfigure(ctx, logletId))) return 'notYet';
-    // Try the known chain first. A client that has just reconfigured the log knows the end without another request.
+    // Try the known chain first. A client that has just reconfigured the log knows the end without another
+    // request.
     const known = await finalEnd(ctx, await ctx.view.usable(), logletId);
     const found = known === 'notYet' ? await finalEnd(ctx, await ctx.view.refreshed(), logletId) : known;
     if (found !== 'notYet' || ctx.clock.now() >= options.deadline) return found;

@@ -7,8 +7,8 @@ import type { LogContext } from './context.ts';
 
 export type AppendResult =
   /**
-   * The payloads are durable, and each has a position. The positions are consecutive unless a reconfiguration split the
-   * batch.
+   * The payloads are durable, and each has a position. The positions are consecutive unless a reconfiguration
+   * split the batch.
    */
   | { readonly outcome: 'acknowledged'; readonly positions: readonly Position[] }
   /**
@@ -31,9 +31,9 @@ interface Waiting {
 }
 
 /**
- * Queues append calls and sends them in batches, one batch at a time. This client's entries therefore appear in the log
- * in the order of its calls, even across a reconfiguration. Using several queues is faster, but guarantees no order
- * between them.
+ * Queues append calls and sends them in batches, one batch at a time. This client's entries therefore appear
+ * in the log in the order of its calls, even across a reconfiguration. Using several queues is faster, but
+ * guarantees no order between them.
  */
 export class AppendQueue {
   readonly #ctx: LogContext;
@@ -111,12 +111,16 @@ function assertFits(payloads: readonly Uint8Array[]): void {
   const tooLarge = payloads.find((payload) => payload.length > LIMITS.entryBytes);
   if (tooLarge !== undefined)
     throw new DrError('E_USAGE', {
-      message: `An entry of ${tooLarge.length} bytes is larger than the limit, ${LIMITS.entryBytes}. Nothing was appended.`,
+      message:
+        `An entry of ${tooLarge.length} bytes is larger than the limit, ${LIMITS.entryBytes}. ` +
+        'Nothing was appended.',
       hint: 'Split the entry.',
     });
   if (sizeOf(payloads) > LIMITS.batchBytes || payloads.length > LIMITS.batchEntries)
     throw new DrError('E_USAGE', {
-      message: `A batch may hold at most ${LIMITS.batchEntries} entries and ${LIMITS.batchBytes} bytes. Nothing was appended.`,
+      message:
+        `A batch may hold at most ${LIMITS.batchEntries} entries and ${LIMITS.batchBytes} bytes. ` +
+        'Nothing was appended.',
       hint: 'Split it into several calls; their order is preserved.',
     });
 }

@@ -28,9 +28,9 @@ type RegisterRead =
   | { readonly kind: 'unavailable'; readonly error: PortError };
 
 /**
- * The chain as this client knows it. It only moves forward, by generation and then by version. If the register is empty
- * although a chain was known, the MetaStore was lost. If the register is older, a backup was restored. In neither case
- * does the client forget a segment.
+ * The chain as this client knows it. It only moves forward, by generation and then by version. If the
+ * register is empty although a chain was known, the MetaStore was lost. If the register is older, a backup
+ * was restored. In neither case does the client forget a segment.
  */
 export class ChainView {
   readonly #logId: LogId;
@@ -41,8 +41,8 @@ export class ChainView {
   readonly #assertUnknown: () => Promise<void>;
   #known: Chain | undefined;
   /**
-   * A chain that extends the known one, derived from close records alone. It is never cached or compared with the
-   * register.
+   * A chain that extends the known one, derived from close records alone. It is never cached or compared with
+   * the register.
    */
   #followed: Chain | undefined;
   #cacheRead = false;
@@ -54,7 +54,10 @@ export class ChainView {
     reporter: Reporter;
     /** Extends a chain with the later loglets that its servers know of. */
     follow?: (chain: Chain) => Promise<Chain>;
-    /** Throws if servers hold a log that has no register. In that case the log exists and its register was lost. */
+    /**
+     * Throws if servers hold a log that has no register. In that case the log exists and its register was
+     * lost.
+     */
     assertUnknown?: () => Promise<void>;
   }) {
     this.#logId = deps.logId;
@@ -70,16 +73,16 @@ export class ChainView {
   }
 
   /**
-   * Returns the newest chain that this client knows, and reads the register if it knows none. Use it for appends and
-   * reads.
+   * Returns the newest chain that this client knows, and reads the register if it knows none. Use it for
+   * appends and reads.
    */
   async usable(): Promise<Chain> {
     return this.#furthest() ?? this.refreshed();
   }
 
   /**
-   * Like `usable`, but reads the register first. If that gives no current chain, it follows the close records of the
-   * last loglet.
+   * Like `usable`, but reads the register first. If that gives no current chain, it follows the close records
+   * of the last loglet.
    */
   async refreshed(): Promise<Chain> {
     const observed = await this.observe();
@@ -98,8 +101,8 @@ export class ChainView {
   }
 
   /**
-   * Returns the register's value from a linearizable read, or throws an error that explains why the value cannot be
-   * relied on.
+   * Returns the register's value from a linearizable read, or throws an error that explains why the value
+   * cannot be relied on.
    */
   async fromRegister(): Promise<Chain> {
     const observed = await this.observe();
@@ -127,7 +130,10 @@ export class ChainView {
     return chain === undefined ? { kind: 'empty' } : this.learn(chain);
   }
 
-  /** Accepts a value that was read from the register or installed in it, unless it is older than the known chain. */
+  /**
+   * Accepts a value that was read from the register or installed in it, unless it is older than the known
+   * chain.
+   */
   async learn(chain: Chain): Promise<RegisterRead> {
     const problems = chainProblems(chain);
     if (problems.length > 0)
@@ -189,7 +195,9 @@ export function metaStoreFailed(
 
 function metaStoreLost(known: Chain): DrError {
   return new DrError('E_METASTORE_LOST', {
-    message: `The register of log ${known.logId} is empty, but this client has seen version ${known.version}. The log is unchanged; it cannot be reconfigured until its chain is rebuilt.`,
+    message:
+      `The register of log ${known.logId} is empty, but this client has seen version ${known.version}. ` +
+      'The log is unchanged; it cannot be reconfigured until its chain is rebuilt.',
     context: { logId: known.logId, knownVersion: known.version },
   });
 }
@@ -204,8 +212,10 @@ function staleRegister(
       : `version ${chain.version} of generation ${describeGeneration(chain.generation)}`;
   const message =
     observed.kind === 'older'
-      ? `The register of log ${observed.chain.logId} holds ${name(observed.chain)}, but this client has already read ${name(known)}.`
-      : `The register of log ${observed.chain.logId} holds a ${name(observed.chain)} that differs from the one that this client read earlier.`;
+      ? `The register of log ${observed.chain.logId} holds ${name(observed.chain)}, ` +
+        `but this client has already read ${name(known)}.`
+      : `The register of log ${observed.chain.logId} holds a ${name(observed.chain)} that ` +
+        'differs from the one that this client read earlier.';
   return refusal('E_STALE_REGISTER', {
     message,
     context: { registerVersion: observed.chain.version, knownVersion: known?.version },
@@ -213,11 +223,12 @@ function staleRegister(
 }
 
 /**
- * Extends a chain with the loglets that were added after it was read, using only the servers. A close record is written
- * once a later loglet is active on a commit quorum. It names the next loglet, whose descriptor supplies the details.
+ * Extends a chain with the loglets that were added after it was read, using only the servers. A close record
+ * is written once a later loglet is active on a commit quorum. It names the next loglet, whose descriptor
+ * supplies the details.
  *
- * Every loglet that is found in this way was in the register. However, the result is not the register's value, because
- * it does not reflect a trim or a retired store. Use it only for appends and reads.
+ * Every loglet that is found in this way was in the register. However, the result is not the register's
+ * value, because it does not reflect a trim or a retired store. Use it only for appends and reads.
  */
 export async function followed(servers: Servers, chain: Chain): Promise<Chain> {
   for (let known = chain; ; ) {
@@ -255,7 +266,10 @@ function sameRecord(a: CloseRecord, b: CloseRecord): boolean {
   return a.end === b.end && a.successor.logletId === b.successor.logletId;
 }
 
-/** Returns any intact copy of the successor. Any copy will do, because the descriptor is identical on every store. */
+/**
+ * Returns any intact copy of the successor. Any copy will do, because the descriptor is identical on every
+ * store.
+ */
 async function readState(servers: Servers, { successor }: CloseRecord): Promise<LogletState | undefined> {
   const { logletId, nodeset } = successor;
   const members = nodeset.map(({ serverId }) => serverId);

@@ -12,7 +12,9 @@ import { complete, reconfigure, successorStart } from './reconfigure/reconfigure
 export type Tail =
   /** Linearizable: every entry that was acknowledged before the request is below `tail`. */
   | { readonly kind: 'acknowledged'; readonly tail: Position }
-  /** Linearizable: the sequencer was gone, so the loglet was sealed, and `tail` is the start of its successor. */
+  /**
+   * Linearizable: the sequencer was gone, so the loglet was sealed, and `tail` is the start of its successor.
+   */
   | { readonly kind: 'boundary'; readonly tail: Position }
   /** Every position below `tail` is determined, but the log may be longer. */
   | { readonly kind: 'lowerBound'; readonly tail: Position };
@@ -39,7 +41,10 @@ export async function checkTail(ctx: LogContext, { finish = false }: CheckTailOp
   return finish ? boundary(ctx) : { kind: 'lowerBound', tail: await determinedTail(ctx, chain) };
 }
 
-/** Throws if no server of the last loglet answers with its copy. A lower bound then says nothing about where the log ends. */
+/**
+ * Throws if no server of the last loglet answers with its copy. A lower bound then says nothing about where
+ * the log ends.
+ */
 export async function assertTailObservable(ctx: LogContext): Promise<void> {
   const last = lastSegment(await ctx.view.usable());
   if (last.loss !== undefined) return;
@@ -47,15 +52,17 @@ export async function assertTailObservable(ctx: LogContext): Promise<void> {
   if (copies.length > 0) return;
   const isDenied = replies.some((reply) => reply.kind === 'nothing' && isPortError(reply.error, 'denied'));
   throw refusal(isDenied ? 'E_DENIED' : 'E_UNREACHABLE', {
-    message: `The tail of log ${ctx.logId} is unknown, because no server of its last loglet answered with its copy (${describeReplies(replies)}).`,
+    message:
+      `The tail of log ${ctx.logId} is unknown, ` +
+      `because no server of its last loglet answered with its copy (${describeReplies(replies)}).`,
     context: { logId: ctx.logId },
   });
 }
 
 /**
- * Asks the sequencer for its acknowledged tail, and checks that a commit quorum is still unsealed. Both queries are
- * sent after the request began. Without the second one, the sequencer of a sealed loglet could answer for a log that
- * has continued elsewhere.
+ * Asks the sequencer for its acknowledged tail, and checks that a commit quorum is still unsealed. Both
+ * queries are sent after the request began. Without the second one, the sequencer of a sealed loglet could
+ * answer for a log that has continued elsewhere.
  */
 async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position | undefined> {
   const segment = lastSegment(chain);
@@ -67,7 +74,9 @@ async function acknowledgedTail(ctx: LogContext, chain: Chain): Promise<Position
   return (await isKnownActive(ctx, segment, answers)) ? answer.value.tail : undefined;
 }
 
-/** Completes a pending activation, so that a loglet that is only waiting to be activated does not get sealed. */
+/**
+ * Completes a pending activation, so that a loglet that is only waiting to be activated does not get sealed.
+ */
 async function completed(ctx: LogContext): Promise<Chain> {
   try {
     return await complete(ctx);
@@ -78,8 +87,8 @@ async function completed(ctx: LogContext): Promise<Chain> {
 }
 
 /**
- * Returns a linearizable tail, and reconfigures the log if necessary. It never returns the tail that this client
- * inferred, because another reconfigurer may have won with a different one.
+ * Returns a linearizable tail, and reconfigures the log if necessary. It never returns the tail that this
+ * client inferred, because another reconfigurer may have won with a different one.
  */
 async function boundary(ctx: LogContext): Promise<Tail> {
   const before = await completed(ctx);
@@ -90,7 +99,9 @@ async function boundary(ctx: LogContext): Promise<Tail> {
   const tail = successorStart(chain, logletId);
   if (tail !== undefined) return { kind: 'boundary', tail };
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `Loglet ${logletId} was removed from the chain of log ${ctx.logId} while its end was being determined. No entry was changed.`,
+    message:
+      `Loglet ${logletId} was removed from the chain of log ${ctx.logId} while its end ` +
+      'was being determined. No entry was changed.',
     hint: 'Try again.',
   });
 }
@@ -109,15 +120,16 @@ export function unreadText(logId: string, { from, to, servers }: Unread): string
   const who =
     servers.length === 0
       ? 'The next reconfiguration will determine their outcome.'
-      : `${servers.join(', ')} may have them, but ${inflect(servers.length, 'does', 'do')} not respond with the data.`;
+      : `${servers.join(', ')} may have them, ` +
+        `but ${inflect(servers.length, 'does', 'do')} not respond with the data.`;
   return `Log ${logId} was not read to its end: positions ${what} cannot be read now. ${who}`;
 }
 
 /**
  * Describes what may remain unread from `from` on, or returns `undefined` if everything was read.
  *
- * A reader receives only determined positions, and stops when there are no more. That point is the end of the log only
- * if the sequencer confirms it, or if no commit quorum can hold more entries.
+ * A reader receives only determined positions, and stops when there are no more. That point is the end of the
+ * log only if the sequencer confirms it, or if no commit quorum can hold more entries.
  */
 export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unread | undefined> {
   const tail = await checkTail(ctx);
@@ -127,7 +139,8 @@ export async function unreadFrom(ctx: LogContext, from: Position): Promise<Unrea
   if (tail.kind === 'acknowledged') {
     if (from >= tail.tail) return undefined;
     const silent = await findUnreachable(ctx, last);
-    // The entries were acknowledged. If no member is unreachable, any of them may hold the entries, so list them all.
+    // The entries were acknowledged. If no member is unreachable, any of them may hold the entries, so list
+    // them all.
     const servers = silent.length > 0 ? silent : last.nodeset.map(({ serverId }) => serverId);
     return { from, to: tail.tail, servers };
   }

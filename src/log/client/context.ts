@@ -76,7 +76,8 @@ export interface LogSnapshots {
    */
   ensureSnapshot(chain: Chain, options: EnsureOptions): Promise<unknown>;
   /**
-   * Whether the repository has a snapshot of this log. If it has, an empty register means that the register was lost.
+   * Whether the repository has a snapshot of this log. If it has, an empty register means that the register
+   * was lost.
    */
   knows(logId: LogId): Promise<boolean>;
 }

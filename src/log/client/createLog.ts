@@ -38,12 +38,12 @@ export interface CreateLogRequest {
 /**
  * Creates the first loglet of a log (protocol §3, as a reconfiguration without a predecessor).
  *
- *   1. Check that the register is empty and that neither the repository nor any server knows the log. An empty register
- *      of an existing log means that the MetaStore was lost, and a new first loglet would create a second log with the
- *      same name.
+ *   1. Check that the register is empty and that neither the repository nor any server knows the log. An
+ *      empty register of an existing log means that the MetaStore was lost, and a new first loglet would
+ *      create a second log with the same name.
  *   2. Seal any loglets that an interrupted creation left behind, so that they can never accept an entry.
- *   3. Provision, install, snapshot and activate the loglet. A crash before the install leaves a leftover loglet. After
- *      the install, any client can complete the creation.
+ *   3. Provision, install, snapshot and activate the loglet. A crash before the install leaves a leftover
+ *      loglet. After the install, any client can complete the creation.
  */
 export async function createLog(ctx: LogContext, request: CreateLogRequest): Promise<Chain> {
   await assertUnknown(ctx);
@@ -74,7 +74,10 @@ async function assertUnknown(ctx: LogContext): Promise<void> {
     throw metaStoreLost(ctx.logId, 'the repository has a snapshot of it');
 }
 
-/** For a restored log: where its entries start, and the fields that identify the first loglet as the restore's. */
+/**
+ * For a restored log: where its entries start, and the fields that identify the first loglet as the
+ * restore's.
+ */
 interface RestoredFirst {
   readonly start: Position;
   readonly logletId: LogletId;
@@ -99,7 +102,9 @@ export function firstDescriptor(
     throw refusal('E_NO_ADMISSIBLE_NODESET', {
       message: `Log ${ctx.logId} cannot be placed: ${choice.problems.join(' ')}${inBrackets(live.complaints)}`,
       ...(live.unadmitted.length > 0 && {
-        hint: `Admit the new servers one at a time: ${live.unadmitted.map((id) => `\`vlog-dr admit ${id} --apply\``).join(', ')}.`,
+        hint:
+          'Admit the new servers one at a time: ' +
+          `${live.unadmitted.map((id) => `\`vlog-dr admit ${id} --apply\``).join(', ')}.`,
       }),
     });
   const { choice: _, ...placed } = choice;
@@ -129,13 +134,16 @@ export async function provisionFirst(ctx: LogContext, descriptor: Descriptor): P
   const replies = await provision(ctx.logServers, descriptor.generation, descriptor);
   if (agreed(replies).size === descriptor.nodeset.length) return;
   throw new DrError('E_UNREACHABLE', {
-    message: `Log ${ctx.logId} was not created: ${describeReplies(replies)}. The partly created loglet is empty and harmless.`,
+    message:
+      `Log ${ctx.logId} was not created: ${describeReplies(replies)}. ` +
+      'The partly created loglet is empty and harmless.',
     hint: 'Run the command again.',
   });
 }
 
 /**
- * Builds the first version of the chain. The first loglet has no predecessor, so its own snapshot rule applies to it.
+ * Builds the first version of the chain. The first loglet has no predecessor, so its own snapshot rule
+ * applies to it.
  */
 export function firstChain(descriptor: Descriptor): Chain {
   const { clusterId, logId, generation, nextRules, snapshots, start, retired } = descriptor;
@@ -168,8 +176,9 @@ function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
 }
 
 /**
- * Finds the first loglets that an interrupted creation left behind, which never stored an entry. Throws if a server
- * holds anything else of this log. An unreachable server may hold the log, so it must be listed in `without`.
+ * Finds the first loglets that an interrupted creation left behind, which never stored an entry. Throws if a
+ * server holds anything else of this log. An unreachable server may hold the log, so it must be listed in
+ * `without`.
  */
 async function findLeftovers(
   { logServers, logId }: LogContext,
@@ -180,7 +189,10 @@ async function findLeftovers(
   return [...new Map(found.map((state) => [state.descriptor.logletId, state])).values()];
 }
 
-/** Throws `E_METASTORE_LOST` if a server holds data of a log that has no register. Unreachable servers are ignored. */
+/**
+ * Throws `E_METASTORE_LOST` if a server holds data of a log that has no register. Unreachable servers are
+ * ignored.
+ */
 export async function assertOnNoServer(servers: Iterable<LogServer>, log: OfCluster): Promise<void> {
   const observed = [...servers].map(async (server) => {
     await heldOn(server, log).catch((error: unknown) => {
@@ -206,7 +218,8 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
         throw metaStoreLost(
           logId,
           `${server.serverId} has its trim point`,
-          "Run `vlog-dr assess` to see what remains of the log. If nothing does, choose another name for the new log, because this log's positions were already used.",
+          'Run `vlog-dr assess` to see what remains of the log. If nothing does, ' +
+            "choose another name for the new log, because this log's positions were already used.",
         );
       if (item.item !== 'loglet') continue;
       if (!isUntouched(item.state))
@@ -225,8 +238,8 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
 }
 
 /**
- * Throws if the server belongs to another cluster. If clusters share a MetaStore, a wrong cluster id finds no register,
- * which must not be mistaken for a lost one.
+ * Throws if the server belongs to another cluster. If clusters share a MetaStore, a wrong cluster id finds no
+ * register, which must not be mistaken for a lost one.
  */
 export function assertOurs(
   { clusterId }: { readonly clusterId: ClusterId },
@@ -234,14 +247,16 @@ export function assertOurs(
 ): void {
   if (status.clusterId === undefined || status.clusterId === clusterId) return;
   throw refusal('E_WRONG_CLUSTER', {
-    message: `${status.serverId} belongs to cluster ${status.clusterId}, but the configuration is for cluster ${clusterId}.`,
+    message:
+      `${status.serverId} belongs to cluster ${status.clusterId}, ` +
+      `but the configuration is for cluster ${clusterId}.`,
     context: { found: status.clusterId, configured: clusterId },
   });
 }
 
 /**
- * Whether this is a first loglet that is empty and was never activated. An unfinished creation can leave nothing else
- * behind.
+ * Whether this is a first loglet that is empty and was never activated. An unfinished creation can leave
+ * nothing else behind.
  */
 function isUntouched(state: LogletState): boolean {
   const { descriptor } = state;
@@ -250,8 +265,8 @@ function isUntouched(state: LogletState): boolean {
 }
 
 /**
- * Seals leftover loglets on a seal quorum before another first loglet is created. Their creator may still be running,
- * and a loglet that it activates later must not accept any entry.
+ * Seals leftover loglets on a seal quorum before another first loglet is created. Their creator may still be
+ * running, and a loglet that it activates later must not accept any entry.
  */
 async function sealLeftOvers(
   ctx: LogContext,
@@ -265,8 +280,12 @@ async function sealLeftOvers(
     const sealed = new Set(answers.copies.map((copy) => copy.serverId));
     if (isSealQuorum(quorumSystem(descriptor.durability, descriptor.nodeset), sealed)) continue;
     throw new DrError('E_UNREACHABLE', {
-      message: `An earlier attempt to create log ${ctx.logId} left loglet ${descriptor.logletId}, which cannot be sealed: ${describeReplies(answers.replies)}. No log was created.`,
-      hint: 'Bring those servers back. If their disks are gone, choose another name, because it cannot be proven that this log never accepted an entry.',
+      message:
+        `An earlier attempt to create log ${ctx.logId} left loglet ${descriptor.logletId}, ` +
+        `which cannot be sealed: ${describeReplies(answers.replies)}. No log was created.`,
+      hint:
+        'Bring those servers back. If their disks are gone, choose another name, ' +
+        'because it cannot be proven that this log never accepted an entry.',
     });
   }
 }

@@ -7,14 +7,18 @@ import { storesOf } from '../loglets/kinds.ts';
 import type { Copy, Responses } from '../loglets/stores.ts';
 import type { LogContext } from './context.ts';
 
-/** Whether these copies show that the loglet is active on a commit quorum, which makes every earlier end final. */
+/**
+ * Whether these copies show that the loglet is active on a commit quorum, which makes every earlier end
+ * final.
+ */
 export function showsActive(segment: Segment, copies: readonly Copy[]): boolean {
   const active = copies.filter((copy) => copy.state.activatedAt !== undefined).map((copy) => copy.serverId);
   return containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), new Set(active));
 }
 
 /**
- * Whether these copies show that the loglet is unsealed on a commit quorum, in which case it cannot have a successor.
+ * Whether these copies show that the loglet is unsealed on a commit quorum, in which case it cannot have a
+ * successor.
  */
 export function showsUnsealed(segment: Segment, copies: readonly Copy[]): boolean {
   const open = copies.filter((copy) => !copy.state.sealed).map((copy) => copy.serverId);
@@ -27,8 +31,8 @@ export function commitBound(segment: Segment, copies: readonly Copy[]): Position
 }
 
 /**
- * Whether the loglet is active on a commit quorum. Only then are the earlier ends final, because a loglet that is
- * merely installed may still be dropped.
+ * Whether the loglet is active on a commit quorum. Only then are the earlier ends final, because a loglet
+ * that is merely installed may still be dropped.
  */
 export async function isKnownActive(ctx: LogContext, segment: Segment, seen?: Responses): Promise<boolean> {
   if (ctx.knownActive.has(segment.logletId)) return true;
@@ -50,11 +54,11 @@ export async function endIsFinal(ctx: LogContext, chain: Chain, segment: Segment
 }
 
 /**
- * Returns the largest known position below which every position is determined. The result is never below a position
- * that is served to a reader. Without the sequencer, it is a lower bound of the tail.
+ * Returns the largest known position below which every position is determined. The result is never below a
+ * position that is served to a reader. Without the sequencer, it is a lower bound of the tail.
  *
- * A loglet that was never activated determines nothing, not even the end of its predecessor. A loglet that acknowledged
- * an entry must have been activated, even if too few stores respond to show the activation.
+ * A loglet that was never activated determines nothing, not even the end of its predecessor. A loglet that
+ * acknowledged an entry must have been activated, even if too few stores respond to show the activation.
  */
 export async function determinedTail(ctx: LogContext, chain: Chain): Promise<Position> {
   for (const segment of [...chain.segments].reverse()) {

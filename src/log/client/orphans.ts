@@ -13,11 +13,12 @@ import { isKnownActive } from './finality.ts';
 import { readOutsiders } from './reconfigure/siblings.ts';
 
 /**
- * Whether a loglet was provisioned but never entered the chain (protocol §3). That is the case if the register has
- * another loglet at its index, and that loglet or a later one is active on a commit quorum.
+ * Whether a loglet was provisioned but never entered the chain (protocol §3). That is the case if the
+ * register has another loglet at its index, and that loglet or a later one is active on a commit quorum.
  *
- * A loglet below the chain's first segment has been trimmed, so it counts whether or not it was an orphan. Loglets of
- * other generations are left to the recovery that dropped them, because every member must first be fenced and sealed.
+ * A loglet below the chain's first segment has been trimmed, so it counts whether or not it was an orphan.
+ * Loglets of other generations are left to the recovery that dropped them, because every member must first be
+ * fenced and sealed.
  */
 async function isOrphan(ctx: LogContext, chain: Chain, descriptor: Descriptor): Promise<boolean> {
   if (chain.frozen === true || descriptor.logId !== chain.logId) return false;
@@ -57,14 +58,16 @@ export async function dropOrphan(
 }
 
 /**
- * Finds and deletes the orphans of this log on every server that answers. A loglet that may have accepted entries is
- * kept: if the register is an old copy, that loglet is the other side of a fork.
+ * Finds and deletes the orphans of this log on every server that answers. A loglet that may have accepted
+ * entries is kept: if the register is an old copy, that loglet is the other side of a fork.
  */
 export async function collectOrphans(ctx: LogContext): Promise<LogletId[]> {
   const chain = await ctx.view.fromRegister();
   if (chain.frozen === true)
     throw new DrError('E_FROZEN', {
-      message: `Garbage collection of log ${ctx.logId} was skipped, because its recovery has not been verified yet.`,
+      message:
+        `Garbage collection of log ${ctx.logId} was skipped, ` +
+        'because its recovery has not been verified yet.',
     });
   const reports = await readOutsiders(ctx, chain, ctx.logServers.keys());
   const found = reports.flatMap(({ serverId, outsiders }) =>

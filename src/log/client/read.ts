@@ -22,13 +22,15 @@ export interface ReadOptions {
 /**
  * Yields entries in order, and prefetches the next chunk while it yields the current one.
  *
- * It yields only determined positions: those below a final end, those that a store knows to be committed, and those
- * that this client has seen on a commit quorum. It stops before `to` if no further position is determined.
+ * It yields only determined positions: those below a final end, those that a store knows to be committed, and
+ * those that this client has seen on a commit quorum. It stops before `to` if no further position is
+ * determined.
  */
 export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry> {
   let chain = await ctx.view.usable();
   let next = options.from ?? chain.trimPoint;
-  // Until the read has a fixed start, it skips ahead if another client has trimmed the log since the chain was read.
+  // Until the read has a fixed start, it skips ahead if another client has trimmed the log since the chain
+  // was read.
   let isBegun = options.from !== undefined;
   let isFresh = false;
   let ahead: Promise<Served> | undefined;
@@ -65,16 +67,17 @@ export async function* read(ctx: LogContext, options: ReadOptions): AsyncGenerat
 }
 
 /**
- * Like `read`, but reads to the current end of the log. The return value describes any entries that may follow but
- * cannot be read now. Without it, a caller would mistake unreachable servers for the end of the log.
+ * Like `read`, but reads to the current end of the log. The return value describes any entries that may
+ * follow but cannot be read now. Without it, a caller would mistake unreachable servers for the end of the
+ * log.
  */
 export async function* readToEnd(
   ctx: LogContext,
   options: ReadOptions,
 ): AsyncGenerator<Entry, Unread | undefined> {
   let { from, to } = options;
-  // Entries that were appended since the last check do not make the log unreadable. Report only entries that existed
-  // before that check and still cannot be read.
+  // Entries that were appended since the last check do not make the log unreadable. Report only entries that
+  // existed before that check and still cannot be read.
   for (let wasThere = false; ; wasThere = true) {
     const before = from;
     for await (const entry of read(ctx, omitUndefined({ from, to }))) {
@@ -90,8 +93,8 @@ export async function* readToEnd(
 }
 
 /**
- * Like `readToEnd`, but throws `E_UNREACHABLE` if unreachable servers may hold more entries. Any entries that remain on
- * the other servers were never acknowledged.
+ * Like `readToEnd`, but throws `E_UNREACHABLE` if unreachable servers may hold more entries. Any entries that
+ * remain on the other servers were never acknowledged.
  */
 export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGenerator<Entry, void> {
   const unread = yield* readToEnd(ctx, options);
@@ -103,8 +106,8 @@ export async function* readWhole(ctx: LogContext, options: ReadOptions): AsyncGe
 }
 
 /**
- * The result of one read: consecutive entries, or an empty list if no further position is determined. If the requested
- * position was trimmed, the result is the position at which the log now starts.
+ * The result of one read: consecutive entries, or an empty list if no further position is determined. If the
+ * requested position was trimmed, the result is the position at which the log now starts.
  */
 type Served = readonly Entry[] | Position;
 
@@ -143,8 +146,8 @@ async function readSegment(
 }
 
 /**
- * Returns the highest trim point that the chain or a store reports. Without the MetaStore, the chain may predate a
- * trim. The stores can be trusted, because they delete nothing before the trim is in the register.
+ * Returns the highest trim point that the chain or a store reports. Without the MetaStore, the chain may
+ * predate a trim. The stores can be trusted, because they delete nothing before the trim is in the register.
  */
 function trimPointOf({ trimPoint }: Chain, replies: readonly Reply<unknown>[]): Position {
   return replies
@@ -161,8 +164,8 @@ function sourceOf({ archive, logId }: LogContext): ArchiveSource | undefined {
 const MAX_POSITION = (1n << 63n) - 1n;
 
 /**
- * Returns the position below which any copy may be read: the final end, or the bound that this client sees on a commit
- * quorum.
+ * Returns the position below which any copy may be read: the final end, or the bound that this client sees on
+ * a commit quorum.
  */
 async function determinedEnd(
   ctx: LogContext,
@@ -176,14 +179,16 @@ async function determinedEnd(
 }
 
 /**
- * Throws if the position precedes the first segment. The head of the chain may have been lost together with its trim
- * point, and such a position must not be mistaken for the end of the log.
+ * Throws if the position precedes the first segment. The head of the chain may have been lost together with
+ * its trim point, and such a position must not be mistaken for the end of the log.
  */
 function assertNotBelow({ logId, segments }: Chain, position: Position): void {
   const [first] = segments;
   if (first === undefined || position >= first.start) return;
   throw refusal('E_POSITIONS_LOST', {
-    message: `Position ${position} of log ${logId} is before its first segment, which starts at ${first.start}. The entry was trimmed or lost.`,
+    message:
+      `Position ${position} of log ${logId} is before its first segment, which starts at ${first.start}. ` +
+      'The entry was trimmed or lost.',
     hint: `Start reading at ${first.start}.`,
     context: { position: String(position), first: String(first.start) },
   });
@@ -205,7 +210,9 @@ function unreadable(
   const accepted = segment.lost?.find(({ from, to }) => position >= from && position < to);
   if (accepted !== undefined)
     return refusal('E_POSITIONS_LOST', {
-      message: `Positions ${accepted.from} to ${accepted.to} (exclusive) of log ${chain.logId} are lost, and an operator accepted the loss.`,
+      message:
+        `Positions ${accepted.from} to ${accepted.to} (exclusive) of log ${chain.logId} are lost, ` +
+        'and an operator accepted the loss.',
       hint: `Continue reading at ${accepted.to}.`,
       context: { position: String(position), logletId: segment.logletId },
     });
@@ -215,7 +222,9 @@ function unreadable(
       ? 'E_UNREACHABLE'
       : 'E_POSITIONS_LOST';
   return refusal(code, {
-    message: `Position ${position} was committed in loglet ${segment.logletId}, but no server returned it: ${describeReplies(found.replies)}.`,
+    message:
+      `Position ${position} was committed in loglet ${segment.logletId}, but no server returned it: ` +
+      `${describeReplies(found.replies)}.`,
     // Every copy was tried, so there is no intact one to repair from.
     ...(found.damaged && { hint: ERROR_CATALOGUE.E_POSITIONS_LOST.hint }),
     context: { position: String(position), logletId: segment.logletId },
@@ -223,8 +232,8 @@ function unreadable(
 }
 
 /**
- * Whether an unreachable server may still hold the entry. An unreachable copy is not lost unless its store was retired
- * or the loss was accepted.
+ * Whether an unreachable server may still hold the entry. An unreachable copy is not lost unless its store
+ * was retired or the loss was accepted.
  */
 function mayReturn(
   position: Position,

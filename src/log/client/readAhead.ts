@@ -10,9 +10,9 @@ import type { LogContext } from './context.ts';
 const SEGMENTS_AHEAD = 8;
 
 /**
- * Prefetches the first chunk of the next few segments, so that a long chain of short segments does not cost one round
- * trip after another. It requests only entries that a store knows to be committed. If that fails, the reader takes its
- * ordinary path, which also reports the reason.
+ * Prefetches the first chunk of the next few segments, so that a long chain of short segments does not cost
+ * one round trip after another. It requests only entries that a store knows to be committed. If that fails,
+ * the reader takes its ordinary path, which also reports the reason.
  */
 export class SegmentPrefetch {
   readonly #servers: LogContext['logServers'];

@@ -11,12 +11,16 @@ import { replaceChain, snapshotBestEffort } from './reconfigure/install.ts';
 
 export interface Trimmed {
   readonly trimPoint: Position;
-  /** The servers that did not accept the trim point, and why; empty if all did. They still hold the trimmed entries. */
+  /**
+   * The servers that did not accept the trim point, and why; empty if all did. They still hold the trimmed
+   * entries.
+   */
   readonly behind: string;
 }
 
 /**
- * How often a trim may lose the race against a reconfiguration. Each lost race means that another client made progress.
+ * How often a trim may lose the race against a reconfiguration. Each lost race means that another client made
+ * progress.
  */
 const MAX_ROUNDS = 16;
 
@@ -24,10 +28,10 @@ const MAX_ROUNDS = 16;
  * Permanently deletes all entries below a position.
  *
  *   1. Check that every position below it is determined, because an undetermined position could still change.
- *   2. Update the register. After a crash here, readers stop at the trim point and the stores keep their data until the
- *      next trim.
- *   3. Trim the stores, and drop the loglets that lie entirely below the trim point. This must follow step 2, or the
- *      register would refer to deleted data.
+ *   2. Update the register. After a crash here, readers stop at the trim point and the stores keep their data
+ *      until the next trim.
+ *   3. Trim the stores, and drop the loglets that lie entirely below the trim point. This must follow step 2,
+ *      or the register would refer to deleted data.
  */
 export async function trim(ctx: LogContext, trimPoint: Position): Promise<Trimmed> {
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
@@ -58,7 +62,10 @@ export async function assertTrimmable(ctx: LogContext, trimPoint: Position): Pro
   return chain;
 }
 
-/** Handles a register that already has the trim point: deletes any data that an interrupted trim left on the stores. */
+/**
+ * Handles a register that already has the trim point: deletes any data that an interrupted trim left on the
+ * stores.
+ */
 async function again(ctx: LogContext, chain: Chain): Promise<Trimmed> {
   const trimmed = await trimStores(ctx, chain, chain);
   await collectOrphans(ctx);
@@ -69,7 +76,9 @@ async function assertDetermined(ctx: LogContext, chain: Chain, trimPoint: Positi
   const bound = await determinedTail(ctx, chain);
   if (trimPoint <= bound) return;
   throw new DrError('E_USAGE', {
-    message: `Log ${ctx.logId} cannot be trimmed to ${trimPoint}: positions are known to be committed only up to ${bound}. Nothing was trimmed.`,
+    message:
+      `Log ${ctx.logId} cannot be trimmed to ${trimPoint}: ` +
+      `positions are known to be committed only up to ${bound}. Nothing was trimmed.`,
     hint: `Trim to ${bound} at most, or wait for the unreachable servers.`,
     context: { trimPoint: String(trimPoint), determined: String(bound) },
   });
@@ -79,7 +88,8 @@ async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise
   const { trimPoint } = chain;
   const segment = segmentAt(chain, trimPoint) ?? lastSegment(chain);
   const holders = storesOf(segment, ctx.logServers).holders();
-  // The other servers also record the trim point. They may hold earlier loglets, and a rebuild needs it as evidence.
+  // The other servers also record the trim point. They may hold earlier loglets, and a rebuild needs it as
+  // evidence.
   const others = [...ctx.logServers.keys()].filter((id) => !holders.includes(id));
   const [ofHolders, ofOthers] = await Promise.all([
     openLoglet(segment, ctx.logServers).trim(chain.generation, ctx.logId, trimPoint),
@@ -92,8 +102,9 @@ async function trimStores(ctx: LogContext, chain: Chain, before: Chain): Promise
 }
 
 /**
- * Drops the loglets that this trim removed from the chain, but only from stores that recorded the trim point. A store
- * that had lost a loglet without that record would later pass for a witness that the loglet never existed.
+ * Drops the loglets that this trim removed from the chain, but only from stores that recorded the trim point.
+ * A store that had lost a loglet without that record would later pass for a witness that the loglet never
+ * existed.
  */
 async function dropBelow(
   ctx: LogContext,

@@ -79,16 +79,16 @@ export class VirtualLog {
   }
 
   /**
-   * Appends entries durably, in the order of the calls. Throws `E_APPEND_FAILED` if it is certain that none of them is
-   * in the log.
+   * Appends entries durably, in the order of the calls. Throws `E_APPEND_FAILED` if it is certain that none
+   * of them is in the log.
    */
   append(payloads: readonly Uint8Array[]): Promise<AppendResult> {
     return this.#queue.append(payloads);
   }
 
   /**
-   * Returns the final end of a loglet. If an append with an unknown outcome was assigned positions below that end,
-   * those entries are in the log.
+   * Returns the final end of a loglet. If an append with an unknown outcome was assigned positions below that
+   * end, those entries are in the log.
    */
   async finalEnd(logletId: LogletId): Promise<FinalEnd> {
     return finalEnd(this.#ctx, await this.#ctx.view.refreshed(), logletId);
@@ -99,8 +99,8 @@ export class VirtualLog {
   }
 
   /**
-   * Like `read`, but reads to the end of the log. The generator's return value describes any entries that may follow
-   * but cannot be read now.
+   * Like `read`, but reads to the end of the log. The generator's return value describes any entries that may
+   * follow but cannot be read now.
    */
   readToEnd(options: ReadOptions = {}): AsyncGenerator<Entry, Unread | undefined> {
     return readToEnd(this.#ctx, options);
@@ -112,8 +112,8 @@ export class VirtualLog {
   }
 
   /**
-   * Describes any entries that may exist at or above the position at which a reader stopped. Returns `undefined` at the
-   * end of the log.
+   * Describes any entries that may exist at or above the position at which a reader stopped. Returns
+   * `undefined` at the end of the log.
    */
   unreadFrom(position: Position): Promise<Unread | undefined> {
     return unreadFrom(this.#ctx, position);
@@ -129,8 +129,8 @@ export class VirtualLog {
   }
 
   /**
-   * Returns the chain if `trim` would succeed, and otherwise throws the error that `trim` would throw. It changes
-   * nothing.
+   * Returns the chain if `trim` would succeed, and otherwise throws the error that `trim` would throw. It
+   * changes nothing.
    */
   assertTrimmable(trimPoint: Position): Promise<Chain> {
     return assertTrimmable(this.#ctx, trimPoint);
@@ -140,7 +140,9 @@ export class VirtualLog {
     return trim(this.#ctx, trimPoint);
   }
 
-  /** Seals the last loglet and continues the log in a new one. Each client runs one reconfiguration at a time. */
+  /**
+   * Seals the last loglet and continues the log in a new one. Each client runs one reconfiguration at a time.
+   */
   reconfigure(request: ReconfigureRequest = {}): Promise<Reconfigured> {
     const next = this.#reconfiguring.then(() => reconfigure(this.#ctx, request));
     this.#reconfiguring = next.catch(() => undefined);

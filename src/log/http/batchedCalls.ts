@@ -4,7 +4,10 @@ import type { Call, Reply } from './connection.ts';
 
 /** Below the smallest body limit of any release, so that an old server answers 404 rather than 413. */
 const BATCH_BYTES = 768 * 1024;
-/** A batch gets one timeout for this many calls. Otherwise a busy server would look unreachable to hundreds of logs. */
+/**
+ * A batch gets one timeout for this many calls. Otherwise a busy server would look unreachable to hundreds of
+ * logs.
+ */
 const CALLS_PER_TIMEOUT = 32;
 
 interface Endpoint {
@@ -27,8 +30,9 @@ interface Item {
 export type BatchedCall = (item: Item) => Promise<Reply>;
 
 /**
- * Sends concurrent calls of one kind as batches (see `wire/batch.ts`). A single call uses its ordinary route, as do all
- * calls to a server of an earlier release. No call is sent again unless the server has certainly ignored it.
+ * Sends concurrent calls of one kind as batches (see `wire/batch.ts`). A single call uses its ordinary route,
+ * as do all calls to a server of an earlier release. No call is sent again unless the server has certainly
+ * ignored it.
  */
 export function batchCalls({ batch, send, broken }: Endpoint): BatchedCall {
   const batches = new OptionalCall();

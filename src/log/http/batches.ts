@@ -4,15 +4,18 @@ import { TaskPool } from '../../system/concurrency.ts';
 
 /** Describes how calls of one kind are batched into requests. */
 interface Sharing<Item, Result> {
-  /** Sends all items in one request and returns their results in order. If it throws, every caller gets the error. */
+  /**
+   * Sends all items in one request and returns their results in order. If it throws, every caller gets the
+   * error.
+   */
   readonly send: (items: readonly Item[]) => Promise<readonly Result[]>;
   /** The item's size as a fraction of the largest request. An item that weighs more than 1 is sent alone. */
   readonly weigh: (item: Item) => number;
   /** Whether two items may share a request. By default, all may. */
   readonly alike?: (first: Item, other: Item) => boolean;
   /**
-   * If set, calls that follow a large batch wait briefly for more calls. Otherwise the logs of a recovery drift apart
-   * while they write their snapshots, and each log then needs its own request.
+   * If set, calls that follow a large batch wait briefly for more calls. Otherwise the logs of a recovery
+   * drift apart while they write their snapshots, and each log then needs its own request.
    */
   readonly lingers?: true;
 }
@@ -20,22 +23,26 @@ interface Sharing<Item, Result> {
 /** The limit of requests in flight: one can travel while the server processes the other. */
 const UNDER_WAY = 2;
 /**
- * How long queued calls wait for a request in flight. A slower request may never be answered, so they are then sent
- * anyway.
+ * How long queued calls wait for a request in flight. A slower request may never be answered, so they are
+ * then sent anyway.
  */
 const LONGEST_WAIT_MS = 20;
 
-/** A batch of this many calls shows that many callers are active. They are assumed to be gone after `CROWD_MS` of silence. */
+/**
+ * A batch of this many calls shows that many callers are active. They are assumed to be gone after `CROWD_MS`
+ * of silence.
+ */
 const CROWD = 24;
 const CROWD_MS = 10_000;
 /**
- * While many callers are active, calls wait until a third of the expected number have queued. They wait at most as long
- * as the last request took, within these bounds, so that the number of requests does not grow on a slow machine.
+ * While many callers are active, calls wait until a third of the expected number have queued. They wait at
+ * most as long as the last request took, within these bounds, so that the number of requests does not grow on
+ * a slow machine.
  */
 const LINGER_MS = { least: 50, most: 500 };
 /**
- * The expected number of callers shrinks by this factor whenever too few calls arrive, so that the remaining callers
- * eventually stop waiting.
+ * The expected number of callers shrinks by this factor whenever too few calls arrive, so that the remaining
+ * callers eventually stop waiting.
  */
 const CROWD_DECAY = 0.8;
 
@@ -46,9 +53,9 @@ interface Waiting<Item, Result> {
 }
 
 /**
- * Batches calls. Calls that are made while requests are in flight share the next request, so a thousand callers cost a
- * few round trips and a single caller does not wait. Each item is sent in exactly one request, and the items of a
- * request are in call order.
+ * Batches calls. Calls that are made while requests are in flight share the next request, so a thousand
+ * callers cost a few round trips and a single caller does not wait. Each item is sent in exactly one request,
+ * and the items of a request are in call order.
  */
 export class Batcher<Item, Result> {
   readonly #sharing: Sharing<Item, Result>;
@@ -93,7 +100,10 @@ export class Batcher<Item, Result> {
     this.#timer ??= setTimeout(() => this.#overtake(), ms);
   }
 
-  /** Defers sending briefly so that calls made together share a request. One response often wakes many callers. */
+  /**
+   * Defers sending briefly so that calls made together share a request. One response often wakes many
+   * callers.
+   */
   #begin(): void {
     this.#begun = true;
     const later = this.#underWay === 0 ? queueMicrotask : setImmediate;
@@ -151,8 +161,8 @@ export class Batcher<Item, Result> {
 const SEPARATE_AT_A_TIME = 16;
 
 /**
- * Batches calls that each have their own outcome. `sendAll` gets several items. If it returns `undefined`, which
- * it may do only if its request had no effect, they are sent separately.
+ * Batches calls that each have their own outcome. `sendAll` gets several items. If it returns `undefined`,
+ * which it may do only if its request had no effect, they are sent separately.
  */
 export function mergeCalls<Item, Result>(calls: {
   readonly weigh: (item: Item) => number;
@@ -173,10 +183,15 @@ export function mergeCalls<Item, Result>(calls: {
   };
 }
 
-/** After this long, a refused call is tried again, because the server may have been upgraded in the meantime. */
+/**
+ * After this long, a refused call is tried again, because the server may have been upgraded in the meantime.
+ */
 const RETRY_REFUSED_MS = 60_000;
 
-/** Tracks whether a server offers a call that earlier releases lack, so that few requests are wasted on an old server. */
+/**
+ * Tracks whether a server offers a call that earlier releases lack, so that few requests are wasted on an old
+ * server.
+ */
 export class OptionalCall {
   #refusedAt: number | undefined;
 
@@ -188,7 +203,10 @@ export class OptionalCall {
     this.#refusedAt = performance.now();
   }
 
-  /** Runs `call`, or returns `undefined` if the server does not offer it. A server that throws `NotOffered` has done nothing. */
+  /**
+   * Runs `call`, or returns `undefined` if the server does not offer it. A server that throws `NotOffered`
+   * has done nothing.
+   */
   async use<T>(call: () => Promise<T>): Promise<T | undefined> {
     if (!this.isOffered) return undefined;
     try {

@@ -80,8 +80,8 @@ export class Connection {
   }
 
   /**
-   * Returns the complete response, within `withinMs` if that is given. It avoids a stream and an `AbortSignal` per
-   * request, which would cost more than a small call itself.
+   * Returns the complete response, within `withinMs` if that is given. It avoids a stream and an
+   * `AbortSignal` per request, which would cost more than a small call itself.
    */
   ask(call: Call, withinMs?: number): Promise<Reply> {
     let timer: NodeJS.Timeout | undefined;
@@ -90,7 +90,8 @@ export class Connection {
       let status = 0;
       let sending: Dispatcher.DispatchController | undefined;
       let late: Error | undefined;
-      // If there is no connection yet, wait for the connect to fail: only that error proves that nothing was sent.
+      // If there is no connection yet, wait for the connect to fail: only that error proves that nothing was
+      // sent.
       const giveUp = () => {
         late = new DOMException(`no answer within ${withinMs} ms`, 'TimeoutError');
         sending?.abort(late);
@@ -112,7 +113,10 @@ export class Connection {
     }).finally(() => clearTimeout(timer));
   }
 
-  /** A TLS server closes the connection without a reply when it receives plain HTTP. So does a server that crashes. */
+  /**
+   * A TLS server closes the connection without a reply when it receives plain HTTP. So does a server that
+   * crashes.
+   */
   #explainHangUp(error: Error): Error {
     const isPlainHangUp = this.#origin.startsWith('http:') && errorCodes(error).includes('UND_ERR_SOCKET');
     if (!isPlainHangUp || this.#hasAnswered) return error;
@@ -144,12 +148,14 @@ export class Connection {
 }
 
 /**
- * Refuses to send a token without TLS. The check is here because every address passes through this class, whether it
- * comes from a flag, the configuration or a repository.
+ * Refuses to send a token without TLS. The check is here because every address passes through this class,
+ * whether it comes from a flag, the configuration or a repository.
  */
 function overheard(url: string): DrError {
   return new DrError('E_CONFIG', {
-    message: `Refusing to send a token to ${url} without TLS, because others on the network could read it. Nothing was sent.`,
+    message:
+      `Refusing to send a token to ${url} without TLS, because others on the network could read it. ` +
+      'Nothing was sent.',
     hint: 'Use the https address of that server.',
   });
 }
@@ -172,7 +178,10 @@ function createConnector(
   };
 }
 
-/** Classifies a failed request for the caller. Only a failed connect guarantees that the request had no effect. */
+/**
+ * Classifies a failed request for the caller. Only a failed connect guarantees that the request had no
+ * effect.
+ */
 export function toFailure(call: Call, error: unknown): PortError | DrError {
   if (isFailure(error)) return error;
   const { subject } = call;

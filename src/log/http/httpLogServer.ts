@@ -52,7 +52,8 @@ interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs'
   /** A shared cache, so that a descriptor that several servers report is held in memory only once. */
   readonly descriptors?: Descriptors;
   /**
-   * After one timeout, fail fast until the server responds again. This suits commands that make many calls in sequence.
+   * After one timeout, fail fast until the server responds again. This suits commands that make many calls in
+   * sequence.
    */
   readonly waitOnce?: boolean;
 }
@@ -189,7 +190,8 @@ export class HttpLogServer implements LogServer {
     try {
       return await this.#read(request);
     } catch (error) {
-      // A server that does not know `givenUp` has never recorded an accepted loss, so a plain read returns the same.
+      // A server that does not know `givenUp` has never recorded an accepted loss, so a plain read returns
+      // the same.
       if (!(error instanceof NotOffered) || request.givenUp !== true) throw error;
       return await this.#read({ ...request, givenUp: false });
     }
@@ -244,7 +246,8 @@ export class HttpLogServer implements LogServer {
   ): Promise<AppendOutcome> {
     const entries = payloads.map((payload, at) => ({ position: BigInt(at), payload, crc: crc32c(payload) }));
     const framed = this.#framed('append', logletId, { mark: 0n, entries }, part);
-    // Wait longer than the sequencer waits for a quorum, because its response is more informative than a timeout here.
+    // Wait longer than the sequencer waits for a quorum, because its response is more informative than a
+    // timeout here.
     const call = { ...framed, timeoutMs: this.#appendTimeoutMs };
     return decode(call, appendOutcomeSchema, await this.#transport.ask(call));
   }
@@ -324,7 +327,9 @@ export class HttpLogServer implements LogServer {
   }
 }
 
-/** Parameters that are `undefined` are left out, because a server of an earlier release rejects unknown ones. */
+/**
+ * Parameters that are `undefined` are left out, because a server of an earlier release rejects unknown ones.
+ */
 function logletPath(logletId: LogletId, call: string, query: object): string {
   const parameters = new URLSearchParams(omitUndefined(query) as Record<string, string>);
   return `/v1/loglets/${logletId}/${call}${parameters.size > 0 ? `?${parameters}` : ''}`;

@@ -23,8 +23,8 @@ const LINE_CHARS = 16 * 1024 * 1024;
 const STREAMS_AT_A_TIME = 8;
 
 /**
- * Reads the inventories of one server. It keeps the pages of the last complete inventory, so that the next one
- * transfers only the pages that have changed. Concurrent queries for single logs share a request.
+ * Reads the inventories of one server. It keeps the pages of the last complete inventory, so that the next
+ * one transfers only the pages that have changed. Concurrent queries for single logs share a request.
  */
 export class Inventories {
   readonly #subject: string;
@@ -44,7 +44,10 @@ export class Inventories {
     this.#descriptors = descriptors;
   }
 
-  /** Yields a complete inventory or throws, because an incomplete inventory cannot prove that a loglet is absent. */
+  /**
+   * Yields a complete inventory or throws, because an incomplete inventory cannot prove that a loglet is
+   * absent.
+   */
   read(query: InventoryQuery): AsyncIterable<InventoryItem> {
     const { logId, checkMs } = query;
     return logId !== undefined && checkMs === undefined ? this.#readLog(logId) : this.#readAlone(query);

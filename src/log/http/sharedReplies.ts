@@ -8,8 +8,8 @@ import { JSON_CALLS, type JsonCall, type JsonReply, perLogletSchema } from '../w
 const DESCRIPTORS_REMEMBERED = 1_024;
 
 /**
- * Every store of a nodeset returns the same descriptor, in response to every call of a reconfiguration. This schema
- * decodes it once and returns the same object each time, so its digest is also computed only once.
+ * Every store of a nodeset returns the same descriptor, in response to every call of a reconfiguration. This
+ * schema decodes it once and returns the same object each time, so its digest is also computed only once.
  */
 const stateSchema = logletStateSchema.extend({
   descriptor: sharedById(leanDescriptorSchema, DESCRIPTORS_REMEMBERED),
@@ -25,7 +25,10 @@ const SHARING: { readonly [Name in JsonCall]?: z.ZodType<JsonReply<Name>> } = {
   states: statesSchema,
 };
 
-/** Returns the schema with which a client decodes the reply to a call. Callers must not modify the decoded value. */
+/**
+ * Returns the schema with which a client decodes the reply to a call. Callers must not modify the decoded
+ * value.
+ */
 export function replySchema<Name extends JsonCall>(name: Name): z.ZodType<JsonReply<Name>> {
   return SHARING[name] ?? (JSON_CALLS[name].reply as unknown as z.ZodType<JsonReply<Name>>);
 }

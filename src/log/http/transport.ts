@@ -11,21 +11,21 @@ import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
   /**
-   * The path of a read-only request that probes an unresponsive server. If it is set, such a server costs only one
-   * timeout in total.
+   * The path of a read-only request that probes an unresponsive server. If it is set, such a server costs
+   * only one timeout in total.
    */
   readonly probePath?: string;
 }
 
 /**
- * Limits on concurrent calls. `own` is for calls that the server answers by itself. `behind` is for calls in which it
- * waits for other servers, which means one append per loglet.
+ * Limits on concurrent calls. `own` is for calls that the server answers by itself. `behind` is for calls in
+ * which it waits for other servers, which means one append per loglet.
  */
 const CONNECTIONS = { own: 32, behind: 512 };
 
 /**
- * Sends requests to one server over keep-alive connections. It never retries, because only the caller knows which
- * retries are safe.
+ * Sends requests to one server over keep-alive connections. It never retries, because only the caller knows
+ * which retries are safe.
  */
 export class Transport {
   readonly #timeoutMs: number;
@@ -33,8 +33,8 @@ export class Transport {
   readonly #behind: Connection;
   readonly #silence: Silence | undefined;
   /**
-   * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a busy
-   * server would look unreachable.
+   * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a
+   * busy server would look unreachable.
    */
   readonly #turns = { own: new Semaphore(CONNECTIONS.own), behind: new Semaphore(CONNECTIONS.behind) };
 
@@ -100,8 +100,8 @@ export class Transport {
 }
 
 /**
- * The error names and codes that mean a timeout. Any other failure is immediate, so repeating the call costs little
- * time.
+ * The error names and codes that mean a timeout. Any other failure is immediate, so repeating the call costs
+ * little time.
  */
 const TIMED_OUT = [
   'TimeoutError',
@@ -111,9 +111,9 @@ const TIMED_OUT = [
 ];
 
 /**
- * Limits the cost of an unresponsive server to one timeout. After that timeout, calls fail immediately without being
- * sent, until a background probe gets a response. Otherwise every step of a recovery would wait again, and a recovery
- * of seconds would take a minute.
+ * Limits the cost of an unresponsive server to one timeout. After that timeout, calls fail immediately
+ * without being sent, until a background probe gets a response. Otherwise every step of a recovery would wait
+ * again, and a recovery of seconds would take a minute.
  */
 class Silence {
   readonly #ask: () => Promise<unknown>;
@@ -191,7 +191,8 @@ function refused(call: Call, status: number, text: string): PortError {
       subject,
       message: 'the LogServer runs an older version that does not support this request',
     });
-  // With 503 or 4xx, the server rejected the request before executing it. Any other failure may have come later.
+  // With 503 or 4xx, the server rejected the request before executing it. Any other failure may have come
+  // later.
   const nothingDone = status === 503 || (status >= 400 && status < 500);
   if (nothingDone || call.changes !== true)
     return new PortError('unavailable', { subject, message, isTransient: status >= 500 });
@@ -211,7 +212,10 @@ export function decodeAnswer<T>(call: Call, schema: z.ZodType<T>, reply: Reply):
 
 const answers = new SameText<Answer<unknown>>();
 
-/** Like `decodeAnswer`, but decodes identical responses only once. The stores of a nodeset often answer identically. */
+/**
+ * Like `decodeAnswer`, but decodes identical responses only once. The stores of a nodeset often answer
+ * identically.
+ */
 export function answerAlike<T>(call: Call, schema: z.ZodType<T>, reply: Reply): Answer<T> {
   const text = `${call.path} ${reply.status} ${reply.body}`;
   return answers.take(text, () => decodeAnswer(call, schema, reply)) as Answer<T>;

@@ -14,9 +14,9 @@ export interface ArchiveSource {
 }
 
 /**
- * A segment whose servers are lost, and whose entries are read directly from the repository. Only the objects in the
- * manifest that the chain names are trusted. All other calls still go to the servers. If a server returns, its copy is
- * still valid, and serves the entries that the repository lacks.
+ * A segment whose servers are lost, and whose entries are read directly from the repository. Only the objects
+ * in the manifest that the chain names are trusted. All other calls still go to the servers. If a server
+ * returns, its copy is still valid, and serves the entries that the repository lacks.
  */
 export class ArchiveLoglet extends NativeLoglet {
   readonly #place: ArchiveRef;
@@ -50,8 +50,8 @@ export class ArchiveLoglet extends NativeLoglet {
     if (object === undefined || span === undefined)
       throw new Error(`no object of the manifest holds ${from}`);
     const reading = archive.readObject(logId, this.segment.logletId, object);
-    // A read that starts at an object's first entry is sequential, so prefetch the next object. If the prefetch fails,
-    // the read that needs the object reports the error.
+    // A read that starts at an object's first entry is sequential, so prefetch the next object. If the
+    // prefetch fails, the read that needs the object reports the error.
     const next = from === object.from && manifest.objects.find((one) => one.from === object.to);
     if (next) archive.readObject(logId, this.segment.logletId, next).catch(() => {});
     const entries = await reading;
@@ -62,7 +62,9 @@ export class ArchiveLoglet extends NativeLoglet {
   #requireSource(): ArchiveSource {
     if (this.#source !== undefined) return this.#source;
     throw refusal('E_CONFIG', {
-      message: `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, but no repository is configured.`,
+      message:
+        `Segment ${this.segment.index} is read from repository ${this.#place.repositoryId}, ` +
+        'but no repository is configured.',
       hint: 'Add that repository to the configuration.',
     });
   }
@@ -71,7 +73,9 @@ export class ArchiveLoglet extends NativeLoglet {
 function unusable({ index, logletId }: Segment, { from }: ReadRequest, error: PortError): DrError {
   const isGone = error.failure === 'corrupt' || error.failure === 'notFound';
   return refusal(isGone ? 'E_BAD_DATA' : 'E_REPOSITORY_UNAVAILABLE', {
-    message: `Position ${from}, in segment ${index} (${logletId}), is stored in the repository, but cannot be read from it: ${error.message}.`,
+    message:
+      `Position ${from}, in segment ${index} (${logletId}), is stored in the repository, ` +
+      `but cannot be read from it: ${error.message}.`,
     context: { position: String(from), logletId },
     cause: error,
   });

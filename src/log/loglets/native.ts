@@ -51,15 +51,18 @@ export class NativeLoglet implements Loglet {
 }
 
 /**
- * Refuses if the chain says that the segment has ended. After an accepted loss, a sequencer that was unreachable may
- * have returned, and must not be used.
+ * Refuses if the chain says that the segment has ended. After an accepted loss, a sequencer that was
+ * unreachable may have returned, and must not be used.
  */
 export function refusalOfEnded(segment: Segment): Refusal | undefined {
   const localTail = endOfSegment(segment);
   return localTail === undefined ? undefined : { code: 'sealed', localTail };
 }
 
-/** Looks up the server of a sequencer. The id is unknown if the segment was rebuilt and none of its stores survived. */
+/**
+ * Looks up the server of a sequencer. The id is unknown if the segment was rebuilt and none of its stores
+ * survived.
+ */
 export function sequencerServer(
   servers: Servers,
   serverId: ServerId | undefined,

@@ -33,12 +33,13 @@ export interface NodesetOptions {
   /** The successor rules of the predecessor. Absent for a log's first loglet. */
   readonly rules?: readonly SuccessorRule[];
   /**
-   * The configured rules, for a log's first loglet. If they have a rule for the loglet's durability policy, the nodeset
-   * must meet it.
+   * The configured rules, for a log's first loglet. If they have a rule for the loglet's durability policy,
+   * the nodeset must meet it.
    */
   readonly configuredRules?: readonly SuccessorRule[];
   /**
-   * The desired policy. If the rules forbid it, the first policy that they allow is used instead, unless `firm` is set.
+   * The desired policy. If the rules forbid it, the first policy that they allow is used instead, unless
+   * `firm` is set.
    */
   readonly durability: Durability;
   readonly firm: boolean;
@@ -57,8 +58,8 @@ export interface Striping {
 }
 
 /**
- * Returns an offset that differs between logs and increases with each loglet. This spreads the loglets, so that the
- * failure of one server does not stop all logs.
+ * Returns an offset that differs between logs and increases with each loglet. This spreads the loglets, so
+ * that the failure of one server does not stop all logs.
  */
 export function rotationOffset(logId: LogId, index: number): number {
   const place = /^\d{1,9}$/.test(logId) ? Number(logId) - 1 : Number.parseInt(sha256(logId).slice(0, 8), 16);
@@ -75,8 +76,9 @@ export type NodesetChoice =
   | { readonly choice: 'none'; readonly problems: readonly string[] };
 
 /**
- * Chooses a nodeset of live servers that satisfies the predecessor's rules and is spread over zones. It avoids full
- * disks if the rules allow that, and nearly full disks if that does not shrink the nodeset. This function is pure.
+ * Chooses a nodeset of live servers that satisfies the predecessor's rules and is spread over zones. It
+ * avoids full disks if the rules allow that, and nearly full disks if that does not shrink the nodeset. This
+ * function is pure.
  */
 export function chooseNodeset(options: NodesetOptions): NodesetChoice {
   const choice = chooseFrom(options, () => true);
@@ -117,7 +119,8 @@ function chooseFrom(all: NodesetOptions, mayServe: (candidate: Candidate) => boo
 }
 
 const NOT_ALLOWED =
-  'The last loglet does not allow a successor with that durability: changing the policy takes two reconfigurations.';
+  'The last loglet does not allow a successor with that durability: ' +
+  'changing the policy takes two reconfigurations.';
 
 /** A policy to try, and the rule that allows it. */
 interface Attempt {
@@ -167,7 +170,8 @@ function pickMembers(options: NodesetOptions, attempt: Attempt): readonly Candid
   const zones = new Set(first.map((one) => zoneOf(one.location)));
   const isNew = (one: Candidate) => !zones.has(zoneOf(one.location));
   const all = [...first, ...others.filter(isNew), ...others.filter((one) => !isNew(one))];
-  // If the servers that the policy names span fewer zones than the rule requires, add servers from other zones.
+  // If the servers that the policy names span fewer zones than the rule requires, add servers from other
+  // zones.
   const lacking = Math.max(0, (attempt.rule?.minZones ?? 0) - zones.size);
   const needed = first.length === 0 ? 0 : first.length + lacking;
   return all.slice(0, Math.max(needed, sizeFor(options, attempt)));
@@ -180,8 +184,8 @@ function sizeFor({ size }: NodesetOptions, { durability, rule }: Attempt): numbe
 }
 
 /**
- * Orders the candidates round-robin across zones. Both the zones and the servers within each zone are rotated by
- * `turn`.
+ * Orders the candidates round-robin across zones. Both the zones and the servers within each zone are rotated
+ * by `turn`.
  */
 function overZones(candidates: readonly Candidate[], turn: number): Candidate[] {
   const zones = grouped(byId(candidates), (one) => zoneOf(one.location));

@@ -32,12 +32,14 @@ export type LogletRead =
   | {
       readonly read: 'entries';
       readonly entries: readonly Entry[];
-      /** The server that supplied the entries, or the first of them. Absent if they came from the repository. */
+      /**
+       * The server that supplied the entries, or the first of them. Absent if they came from the repository.
+       */
       readonly from?: ServerId;
     }
   /**
-   * No copy served the entries, and `replies` has the reason for each. `damaged` means that at least one copy is
-   * corrupt at that position.
+   * No copy served the entries, and `replies` has the reason for each. `damaged` means that at least one copy
+   * is corrupt at that position.
    */
   | { readonly read: 'none'; readonly replies: readonly Reply<unknown>[]; readonly damaged: boolean };
 
@@ -54,8 +56,8 @@ export async function readCopy(sources: Sources, request: ReadRequest): Promise<
 }
 
 /**
- * Reads the next entries of a loglet whose stripes have separate nodesets, up to the first position that its stripe
- * does not supply. `stripes` lists the sources of each stripe.
+ * Reads the next entries of a loglet whose stripes have separate nodesets, up to the first position that its
+ * stripe does not supply. `stripes` lists the sources of each stripe.
  */
 export async function readStripes(
   stripes: readonly Sources[],

@@ -17,8 +17,8 @@ export interface Copy {
 }
 
 /**
- * The responses of a loglet's stores. `replies` has an item for every member, and `copies` only for those that hold the
- * loglet.
+ * The responses of a loglet's stores. `replies` has an item for every member, and `copies` only for those
+ * that hold the loglet.
  */
 export interface Responses {
   readonly copies: readonly Copy[];
@@ -28,16 +28,18 @@ export interface Responses {
 export type Servers = ReadonlyMap<ServerId, LogServer>;
 
 /**
- * The stores of one loglet. Every kind of loglet keeps its descriptor, its seal and its marks on stores in the same
- * way, so the calls in this class do not depend on the kind.
+ * The stores of one loglet. Every kind of loglet keeps its descriptor, its seal and its marks on stores in
+ * the same way, so the calls in this class do not depend on the kind.
  *
- * Control calls carry the generation, and throw `E_STALE_GENERATION` if they meet the fence of a later recovery. Other
- * refusals and unreachable servers are reported in the result.
+ * Control calls carry the generation, and throw `E_STALE_GENERATION` if they meet the fence of a later
+ * recovery. Other refusals and unreachable servers are reported in the result.
  */
 export class LogletStores {
   readonly segment: Segment;
   readonly #servers: Servers;
-  /** The member that served the last read. It is tried first, so that a reader keeps one server's cache warm. */
+  /**
+   * The member that served the last read. It is tried first, so that a reader keeps one server's cache warm.
+   */
   #preferred: ServerId | undefined;
 
   constructor(segment: Segment, servers: Servers) {
@@ -75,7 +77,10 @@ export class LogletStores {
     return this.#control(generation, (server) => server.close(generation, this.segment.logletId, record));
   }
 
-  /** Copies [localTail, tail) to every copy that lacks it. Returns the servers whose copies now reach the tail. */
+  /**
+   * Copies [localTail, tail) to every copy that lacks it. Returns the servers whose copies now reach the
+   * tail.
+   */
   async repair(generation: Generation, copies: readonly Copy[], tail: Position): Promise<Set<ServerId>> {
     const whole = copies.filter((copy) => copy.state.localTail >= tail);
     const lagging = copies.filter((copy) => copy.state.localTail < tail);
@@ -88,7 +93,10 @@ export class LogletStores {
     return new Set([...whole.map((copy) => copy.serverId), ...agreed(replies)]);
   }
 
-  /** Records a trim point on every store that holds a copy. Each store then deletes the log's entries below it. */
+  /**
+   * Records a trim point on every store that holds a copy. Each store then deletes the log's entries below
+   * it.
+   */
   async trim(generation: Generation, logId: LogId, trimPoint: Position): Promise<readonly Reply<LogTrim>[]> {
     const replies = await askAll(this.#servers, this.holders(), (server) =>
       server.trim(generation, logId, trimPoint),
@@ -136,7 +144,8 @@ export class LogletStores {
     const sources = { ...this.#sources(peers), stripe: state?.stripe?.index };
     let from = state?.localTail ?? source.tail;
     for (;;) {
-      // Any copy will do, because a single sequencer assigned each position once, so all copies of a loglet agree.
+      // Any copy will do, because a single sequencer assigned each position once, so all copies of a loglet
+      // agree.
       const chunk = await readCopy(sources, { from, to: source.tail, determined: true });
       if (chunk.read === 'none')
         throw new PortError('unavailable', { subject: 'repair', message: `no copy has position ${from}` });
@@ -151,7 +160,10 @@ export class LogletStores {
     }
   }
 
-  /** Returns the members, followed by the servers with later copies. A server whose disk was replaced can be both. */
+  /**
+   * Returns the members, followed by the servers with later copies. A server whose disk was replaced can be
+   * both.
+   */
   holders(): ServerId[] {
     const { nodeset, copies = [] } = this.segment;
     return [...new Set([...nodeset, ...copies].map(({ serverId }) => serverId))];
@@ -188,8 +200,8 @@ export class LogletStores {
 }
 
 /**
- * Validates a member's response. A later copy on the member's replaced disk is rejected, because it must not count
- * toward a quorum.
+ * Validates a member's response. A later copy on the member's replaced disk is rejected, because it must not
+ * count toward a quorum.
  */
 function asMember(
   segment: Segment,
@@ -202,8 +214,8 @@ function asMember(
 }
 
 /**
- * Whether the copy's descriptor matches the segment. A descriptor is immutable and identical on every store, so a copy
- * with a different one is not used.
+ * Whether the copy's descriptor matches the segment. A descriptor is immutable and identical on every store,
+ * so a copy with a different one is not used.
  */
 function describes(segment: Segment, { descriptor, descriptorDigest: claimed }: LogletState): boolean {
   return (
@@ -268,7 +280,10 @@ export async function sealOn(
   return replies;
 }
 
-/** Writes a descriptor to every store of its nodeset. Refusals and unreachable stores are reported in the replies. */
+/**
+ * Writes a descriptor to every store of its nodeset. Refusals and unreachable stores are reported in the
+ * replies.
+ */
 export async function provision(
   servers: Servers,
   generation: Generation,
@@ -281,13 +296,17 @@ export async function provision(
 }
 
 /**
- * Throws if any server is in a later generation. A recovery has then taken over the cluster, and this client must stop.
+ * Throws if any server is in a later generation. A recovery has then taken over the cluster, and this client
+ * must stop.
  */
 export function stopIfFenced(generation: Generation, replies: readonly Reply<unknown>[]): void {
   for (const reply of replies) {
     if (reply.kind !== 'no' || reply.refusal.code !== 'staleGeneration') continue;
     throw new DrError('E_STALE_GENERATION', {
-      message: `${reply.serverId} is at generation ${describeGeneration(reply.refusal.held)}, but this chain is at generation ${describeGeneration(generation)}. The remaining steps were not performed; no entry was changed.`,
+      message:
+        `${reply.serverId} is at generation ${describeGeneration(reply.refusal.held)}, ` +
+        `but this chain is at generation ${describeGeneration(generation)}. ` +
+        'The remaining steps were not performed; no entry was changed.',
       context: { serverId: reply.serverId, held: reply.refusal.held, generation },
     });
   }

@@ -8,8 +8,9 @@ import { NativeLoglet, refusalOfEnded, sequencerServer } from './native.ts';
 import type { Servers } from './stores.ts';
 
 /**
- * A loglet whose positions go round-robin over several stripes, each with its own sequencer (protocol §12). The stripes
- * share one descriptor, so a store seals all its stripes at once, and only appends differ from a native loglet.
+ * A loglet whose positions go round-robin over several stripes, each with its own sequencer (protocol §12).
+ * The stripes share one descriptor, so a store seals all its stripes at once, and only appends differ from a
+ * native loglet.
  */
 export class StripedLoglet extends NativeLoglet {
   readonly #servers: Servers;
@@ -19,7 +20,10 @@ export class StripedLoglet extends NativeLoglet {
     this.#servers = servers;
   }
 
-  /** The positions are reserved first. That keeps a batch consecutive and in order, although it takes several paths. */
+  /**
+   * The positions are reserved first. That keeps a batch consecutive and in order, although it takes several
+   * paths.
+   */
   override async append(payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
     const { segment } = this;
     const refusal = refusalOfEnded(segment);
@@ -27,7 +31,8 @@ export class StripedLoglet extends NativeLoglet {
     const first = sequencerServer(this.#servers, segment.sequencer?.serverId, 'append');
     const reserved = await attempt(async () => first.reserve?.(segment.logletId, payloads.length));
     if (isPortError(reserved, 'denied')) throw reserved;
-    // No payload has been sent yet, so the append certainly had no effect, whatever became of the reservation.
+    // No payload has been sent yet, so the append certainly had no effect, whatever became of the
+    // reservation.
     if (reserved === undefined || isPortError(reserved))
       throw new PortError('unavailable', {
         subject: 'append',
@@ -40,8 +45,9 @@ export class StripedLoglet extends NativeLoglet {
 }
 
 /**
- * Sends every stripe its part of a batch whose positions start at `from`. A stripe without a share gets an empty part,
- * because its acknowledgement shows that it has no gap below the batch. The first failure makes the outcome unknown.
+ * Sends every stripe its part of a batch whose positions start at `from`. A stripe without a share gets an
+ * empty part, because its acknowledgement shows that it has no gap below the batch. The first failure makes
+ * the outcome unknown.
  */
 export function appendParts(
   { logletId, start, sequencer }: Pick<Segment, 'logletId' | 'start' | 'sequencer'>,

@@ -11,7 +11,9 @@ export function chooseStripes(options: NodesetOptions): NodesetChoice {
   return separate && stripes > 1 ? chooseSeparate(options, stripes) : chooseShared(options, stripes);
 }
 
-/** The sequencers are spread over the members. A member runs several if there are more stripes than members. */
+/**
+ * The sequencers are spread over the members. A member runs several if there are more stripes than members.
+ */
 function chooseShared(options: NodesetOptions, count: number): NodesetChoice {
   const choice = chooseNodeset(options);
   if (choice.choice === 'none') return choice;
@@ -27,8 +29,8 @@ function chooseShared(options: NodesetOptions, count: number): NodesetChoice {
 }
 
 /**
- * Each stripe's nodeset must satisfy the predecessor's rules by itself. The loglet's stores then include a nodeset that
- * the rules allow, which is all that a proof of coverage assumes about a successor.
+ * Each stripe's nodeset must satisfy the predecessor's rules by itself. The loglet's stores then include a
+ * nodeset that the rules allow, which is all that a proof of coverage assumes about a successor.
  */
 function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
   const { servers } = options;
@@ -36,7 +38,8 @@ function chooseSeparate(options: NodesetOptions, count: number): NodesetChoice {
   const share = Math.floor((servers ?? usable).length / count);
   if (share === 0 || (servers !== undefined && servers.length % count !== 0))
     return none(
-      `${plural((servers ?? usable).length, 'server')} cannot be divided into ${count} nodesets of equal size.`,
+      `${plural((servers ?? usable).length, 'server')} cannot be divided into ` +
+        `${count} nodesets of equal size.`,
     );
   const groups: Chosen[] = [];
   const isFree = ({ serverId }: Candidate) =>

@@ -31,10 +31,10 @@ import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaSt
 import { holds, indexAfter } from './sameCluster.ts';
 
 /**
- * Stores registers in a local directory, which several processes may share without a lock. Each value is a file,
- * numbered one higher than the previous value. The file is *linked* to that name, so if several writers extend the same
- * value, exactly one succeeds. A crash leaves either a complete value or a temporary file. A value is served only once
- * its name is durable.
+ * Stores registers in a local directory, which several processes may share without a lock. Each value is a
+ * file, numbered one higher than the previous value. The file is *linked* to that name, so if several writers
+ * extend the same value, exactly one succeeds. A crash leaves either a complete value or a temporary file. A
+ * value is served only once its name is durable.
  */
 class FileMetaStore implements MetaStore {
   readonly description;
@@ -61,7 +61,8 @@ class FileMetaStore implements MetaStore {
     return translated('list', async () => {
       const names = (await readdir(logsPath(this.#dir))).sort() as LogId[];
       const logIds = names.filter((name) => !name.startsWith('.'));
-      // Read concurrently: on a busy machine, reading a thousand registers in sequence can exceed the caller's timeout.
+      // Read concurrently: on a busy machine, reading a thousand registers in sequence can exceed the
+      // caller's timeout.
       const revisions = await Promise.all(logIds.map((logId) => this.#highest(logId)));
       const marks = logIds.map((logId, index) => [logId, revisions[index] ?? 0] as const);
       return new Map(
@@ -156,8 +157,8 @@ class FileMetaStore implements MetaStore {
   }
 
   /**
-   * Returns the highest revision after making it durable, because another process may have linked it without syncing
-   * yet.
+   * Returns the highest revision after making it durable, because another process may have linked it without
+   * syncing yet.
    */
   async #highest(logId: LogId): Promise<number> {
     const register = registerPath(this.#dir, logId);
@@ -191,8 +192,8 @@ class FileMetaStore implements MetaStore {
 }
 
 /**
- * Opens or creates a directory of registers. Throws `E_WRONG_CLUSTER` if it is known to belong to another cluster, and
- * `PortError` if it cannot be used.
+ * Opens or creates a directory of registers. Throws `E_WRONG_CLUSTER` if it is known to belong to another
+ * cluster, and `PortError` if it cannot be used.
  */
 export function openFileMetaStore(options: {
   readonly dir: string;
@@ -231,15 +232,18 @@ function translated<T>(subject: string, call: () => Promise<T>): Promise<T> {
 }
 
 /**
- * The directory holds `metastore.json`, and one `logs/<logId>/r<revision>.json` for each value that a register ever
- * had.
+ * The directory holds `metastore.json`, and one `logs/<logId>/r<revision>.json` for each value that a
+ * register ever had.
  */
 const REVISION_FILE = /^r(\d{20})\.json$/;
 
 const identityPath = (dir: string) => `${dir}/metastore.json`;
 const logsPath = (dir: string) => `${dir}/logs`;
 
-/** The directory of a log's register. The log id is validated first, so that an arbitrary name never becomes a path. */
+/**
+ * The directory of a log's register. The log id is validated first, so that an arbitrary name never becomes a
+ * path.
+ */
 function registerPath(dir: string, logId: LogId): string {
   if (!logIdSchema.safeParse(logId).success)
     throw new PortError('notFound', {
@@ -279,8 +283,8 @@ function assertExists(dir: string): void {
 }
 
 /**
- * Synchronous, like the read of a value, because a round trip through the thread pool costs many times more than the
- * call.
+ * Synchronous, like the read of a value, because a round trip through the thread pool costs many times more
+ * than the call.
  */
 function isThere(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined;
@@ -294,6 +298,8 @@ async function readRevision(register: string, logId: LogId, revision: number): P
   if (decoded.isUnknownVersion) throw new UnknownVersion(`register of log ${logId}`);
   throw new PortError('corrupt', {
     subject: `register of log ${logId}`,
-    message: `${path} is damaged. ${decoded.problem} The files next to it hold older values, which are not used in its place.`,
+    message:
+      `${path} is damaged. ${decoded.problem} The files next to it hold older values, ` +
+      'which are not used in its place.',
   });
 }

@@ -40,7 +40,10 @@ interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credenti
 /** The server accepts requests of 256 MiB, and a request has a few fields besides the chain. */
 const REGISTER_LIMIT: RegisterLimit = { of: 'http', bytes: 255 * 1024 * 1024 };
 
-/** The client of `serve metastore`. It never retries, and reports only what is known about the outcome of a call. */
+/**
+ * The client of `serve metastore`. It never retries, and reports only what is known about the outcome of a
+ * call.
+ */
 export class HttpMetaStore implements MetaStore {
   readonly description;
   readonly #url: string;
@@ -152,9 +155,9 @@ export class HttpMetaStore implements MetaStore {
 }
 
 /**
- * A server built from commit dda11f9d ignores `after` and sends the whole history. Values that are older than `after`
- * are therefore held back until it is clear whether `after` itself follows them. If it does not, the server has applied
- * the filter.
+ * A server built from commit dda11f9d ignores `after` and sends the whole history. Values that are older than
+ * `after` are therefore held back until it is clear whether `after` itself follows them. If it does not, the
+ * server has applied the filter.
  */
 async function* skipThrough(after: ChainIdentity, chains: AsyncIterable<Chain>): AsyncIterable<Chain> {
   let held: Chain[] = [];
@@ -204,12 +207,14 @@ function refused(call: Call, status: number, text: string): PortError | DrError 
 }
 
 /**
- * The error for a response that cannot be decoded. A MetaStore reports damage explicitly, so such a response must come
- * from a different program at its address.
+ * The error for a response that cannot be decoded. A MetaStore reports damage explicitly, so such a response
+ * must come from a different program at its address.
  */
 function broken({ subject, changes }: Call, problem: string): PortError {
   const text = problem.replace(/\.$/, '');
-  const message = `the answer cannot be read (${text}), so the server is not a MetaStore server, or runs a different version`;
+  const message =
+    `the answer cannot be read (${text}), so the server is not a MetaStore server, ` +
+    'or runs a different version';
   if (changes === true) return new PortError('outcomeUnknown', { subject, message });
   return new PortError('unavailable', { subject, message, isTransient: false });
 }

@@ -36,7 +36,9 @@ export abstract class RegisterCodec<Stored extends { readonly text: string }> {
     }
     const subject = `${this.#naming.kind} register ${logId}`;
     if (decoded.isUnknownVersion) throw new UnknownVersion(subject);
-    const message = `the value of ${this.locate(logId, stored)} is damaged. ${decoded.problem} It was not used or changed`;
+    const message =
+      `the value of ${this.locate(logId, stored)} is damaged. ` +
+      `${decoded.problem} It was not used or changed`;
     throw new PortError('corrupt', { subject, message });
   }
 
@@ -60,7 +62,9 @@ export abstract class RegisterCodec<Stored extends { readonly text: string }> {
   assertBelongs(held: ClusterId, asked = this.#clusterId): void {
     if (asked === undefined || held === asked) return;
     const { kind, logs, hint } = this.#naming;
-    const message = `The registers under ${logs} in ${metaStoreTraits(kind).product} belong to cluster ${held}, not to ${asked}.`;
+    const message =
+      `The registers under ${logs} in ${metaStoreTraits(kind).product} belong to cluster ${held}, ` +
+      `not to ${asked}.`;
     throw new DrError('E_WRONG_CLUSTER', {
       message,
       effect: NOTHING_WRITTEN,

@@ -6,14 +6,16 @@ import { withMethods } from '../../system/ports.ts';
 import type { ChainCache, MetaStore } from '../metaStore.ts';
 
 /**
- * Wraps a MetaStore so that it throws on a chain of another cluster, which means that the address or the configuration
- * is wrong.
+ * Wraps a MetaStore so that it throws on a chain of another cluster, which means that the address or the
+ * configuration is wrong.
  */
 export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
   const ours = <C extends Chain | undefined>(chain: C): C => {
     if (chain === undefined || chain.clusterId === clusterId) return chain;
     throw refusal('E_WRONG_CLUSTER', {
-      message: `The MetaStore at ${store.description.endpoints.join(', ')} holds log ${chain.logId} of cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}.`,
+      message:
+        `The MetaStore at ${store.description.endpoints.join(', ')} holds log ${chain.logId} of ` +
+        `cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}.`,
       context: { found: chain.clusterId, configured: clusterId },
     });
   };
@@ -28,8 +30,9 @@ export function ofCluster(clusterId: ClusterId, store: MetaStore): MetaStore {
 }
 
 /**
- * Wraps a cache so that it throws on a chain of another cluster. If a MetaStore keeps clusters separate, a wrong
- * cluster id finds an empty register, and the cached chain would then direct appends into the other cluster's log.
+ * Wraps a cache so that it throws on a chain of another cluster. If a MetaStore keeps clusters separate, a
+ * wrong cluster id finds an empty register, and the cached chain would then direct appends into the other
+ * cluster's log.
  */
 export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCache {
   return {
@@ -38,7 +41,9 @@ export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCa
       const chain = await cache.load(logId);
       if (chain === undefined || chain.clusterId === clusterId) return chain;
       throw refusal('E_WRONG_CLUSTER', {
-        message: `The cached chain of log ${logId} on this machine belongs to cluster ${chain.clusterId}, but the configuration is for cluster ${clusterId}.`,
+        message:
+          `The cached chain of log ${logId} on this machine belongs to cluster ${chain.clusterId}, ` +
+          `but the configuration is for cluster ${clusterId}.`,
         hint: 'Check `--config`. Use a separate `--state-dir` or `--chain-cache` for each cluster.',
         context: { found: chain.clusterId, configured: clusterId },
       });
@@ -48,8 +53,8 @@ export function cacheOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCa
 }
 
 /**
- * Wraps a cache that is used only for comparison. A chain of another cluster is treated as absent and is never
- * overwritten.
+ * Wraps a cache that is used only for comparison. A chain of another cluster is treated as absent and is
+ * never overwritten.
  */
 export function evidenceOfCluster(clusterId: ClusterId, cache: ChainCache): ChainCache {
   const saved = new Set<LogId>();
@@ -76,8 +81,8 @@ export function holds(current: Chain | undefined, expected: ChainIdentity | unde
 }
 
 /**
- * The index in a register's values at which a history starts: just past the last value that equals `after`. If that
- * value is no longer stored, the index is found by chain order, so that no newer value is missed.
+ * The index in a register's values at which a history starts: just past the last value that equals `after`.
+ * If that value is no longer stored, the index is found by chain order, so that no newer value is missed.
  */
 export async function indexAfter(
   after: ChainIdentity | undefined,

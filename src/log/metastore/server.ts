@@ -37,7 +37,10 @@ export interface MetaStoreServer {
 /** Room for a chain of some 250,000 segments. */
 const BODY_BYTES = 256 * 1024 * 1024;
 
-/** Serves a MetaStore over HTTP. Throws `E_NEEDS_TLS` rather than listen on an exposed address without credentials. */
+/**
+ * Serves a MetaStore over HTTP. Throws `E_NEEDS_TLS` rather than listen on an exposed address without
+ * credentials.
+ */
 export async function startMetaStoreServer(options: MetaStoreServerOptions): Promise<MetaStoreServer> {
   const server = newHttpServer(options, {
     name: 'MetaStore',
@@ -138,7 +141,10 @@ function assertWellFormed(logId: LogId, chain: Chain): void {
   if (problems.length > 0) throw new BadRequest(`chain: ${problems.join(' ')}`);
 }
 
-/** Encodes chains as JSON lines. The last line is either an end marker or the error that interrupted the stream. */
+/**
+ * Encodes chains as JSON lines. The last line is either an end marker or the error that interrupted the
+ * stream.
+ */
 async function* chainLines(chains: AsyncIterable<Chain>): AsyncGenerator<string> {
   try {
     for await (const chain of chains) yield `${toJson({ chain })}\n`;
@@ -149,7 +155,8 @@ async function* chainLines(chains: AsyncIterable<Chain>): AsyncGenerator<string>
 }
 
 /**
- * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain anything.
+ * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain
+ * anything.
  */
 export function failureReply(error: unknown) {
   if (error instanceof UnknownVersion)

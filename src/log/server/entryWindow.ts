@@ -40,8 +40,8 @@ export class EntryWindow {
   }
 
   /**
-   * Drops the entries below a position once they make up half of the window, which keeps the amortized cost per entry
-   * constant.
+   * Drops the entries below a position once they make up half of the window, which keeps the amortized cost
+   * per entry constant.
    */
   release(below: Position): void {
     const count = Number(below - this.#base);

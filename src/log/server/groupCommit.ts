@@ -134,8 +134,8 @@ export class GroupCommit {
   }
 
   /**
-   * Retries a batch that did not fit, one command at a time. A seal may still fit, and must not fail because of entries
-   * in its batch.
+   * Retries a batch that did not fit, one command at a time. A seal may still fit, and must not fail because
+   * of entries in its batch.
    */
   async #oneByOne(settled: readonly { waiting: Waiting }[], error: StoreFullError): Promise<void> {
     if (settled.length === 1) settled[0]?.waiting.full(error.message);
@@ -157,15 +157,18 @@ export class GroupCommit {
   }
 }
 
-/** Builds the reply for a full store. `seal` has one answer per loglet; every other command has a single answer. */
+/**
+ * Builds the reply for a full store. `seal` has one answer per loglet; every other command has a single
+ * answer.
+ */
 function fullReply(command: Commands[CommandKind], detail: string): Replies[CommandKind] {
   const answer = { ok: false, refusal: { code: 'full', detail } } as const;
   return 'logletIds' in command ? command.logletIds.map((logletId) => ({ logletId, answer })) : answer;
 }
 
 /**
- * A view that includes uncommitted writes, so that the commands of one batch see each other's effects. Nothing that is
- * read from it may be sent in a reply before the batch is durable.
+ * A view that includes uncommitted writes, so that the commands of one batch see each other's effects.
+ * Nothing that is read from it may be sent in a reply before the batch is durable.
  */
 class Overlay implements View {
   readonly #base: View;
@@ -238,9 +241,9 @@ export function entryKey(copy: number, position: Position): string {
 const CACHED_LOGLETS = 1_024;
 
 /**
- * The view of the store that commands use, with frequently read records cached in decoded form. One process owns the
- * store exclusively, so its last commit is always the current state. An inventory bypasses this cache, because it must
- * detect a record that is damaged on disk even if no command needs to read it.
+ * The view of the store that commands use, with frequently read records cached in decoded form. One process
+ * owns the store exclusively, so its last commit is always the current state. An inventory bypasses this
+ * cache, because it must detect a record that is damaged on disk even if no command needs to read it.
  */
 class RecentRecords implements View {
   readonly #store: View;

@@ -12,8 +12,8 @@ import { assertExists, stateOf } from './machine/commands.ts';
 import { type CheckedRecord, intactEntry, type LogStore, paged, type View } from './store.ts';
 
 /**
- * `logId` limits the inventory to one log. With `check`, each loglet's entries are verified before the loglet is
- * listed.
+ * `logId` limits the inventory to one log. With `check`, each loglet's entries are verified before the loglet
+ * is listed.
  */
 interface Query {
   readonly logId?: LogId;
@@ -29,7 +29,10 @@ export function listInventory(
   return listItems(store, status, query, (record) => ({ item: 'loglet', state: stateOf(store, record) }));
 }
 
-/** Like `listInventory`, but leaves descriptors as stored bytes. They are only forwarded, so they need no decoding. */
+/**
+ * Like `listInventory`, but leaves descriptors as stored bytes. They are only forwarded, so they need no
+ * decoding.
+ */
 export function listStoredInventory(
   store: LogStore,
   status: ServerStatus,
@@ -60,8 +63,8 @@ async function* listItems<Loglet>(
   for (const logletId of paged<LogletId>((page) => store.logletIds({ ...query, ...page }))) {
     let item: InventoryItem | Loglet | undefined;
     try {
-      // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost more than
-      // reading it.
+      // The check is synchronous unless it pauses, because an asynchronous step for each loglet would cost
+      // more than reading it.
       const steps = checkedRecord(store, logletId, check, budget);
       let step = steps.next();
       for (; step.done !== true; step = steps.next()) {
@@ -93,8 +96,8 @@ export function damagedItem(store: View, logletId: LogletId, error: unknown): In
 export interface EntryCheck {
   readonly clock: Clock;
   /**
-   * The deadline, by `clock`. Entries that have not been read by then are not verified, but their loglets are still
-   * listed.
+   * The deadline, by `clock`. Entries that have not been read by then are not verified, but their loglets are
+   * still listed.
    */
   readonly until: number;
   /** Records a damaged entry, as a read that found it would. */
@@ -106,14 +109,16 @@ const CHUNK_BYTES = 1024 * 1024;
 /** The fixed cost of each entry, even an empty one: the lookup costs more than the bytes. */
 const ENTRY_COST_BYTES = 256;
 
-/** The amount that may still be read before the next heartbeat. It carries over from one loglet to the next. */
+/**
+ * The amount that may still be read before the next heartbeat. It carries over from one loglet to the next.
+ */
 interface Budget {
   bytes: number;
 }
 
 /**
- * Verifies every entry of this copy if `check` is given. Yields heartbeats, and promises that the caller must await.
- * Returns the record, or `undefined` if the loglet was dropped.
+ * Verifies every entry of this copy if `check` is given. Yields heartbeats, and promises that the caller must
+ * await. Returns the record, or `undefined` if the loglet was dropped.
  */
 function* checkedRecord(
   store: LogStore,
@@ -162,7 +167,9 @@ function* checkedRecord(
   return checked;
 }
 
-/** Lists each loglet's entries at or above its final end. These entries are kept and listed, but never served. */
+/**
+ * Lists each loglet's entries at or above its final end. These entries are kept and listed, but never served.
+ */
 export async function* listQuarantine(
   server: Pick<LogServer, 'inventory'>,
   query: { readonly logId?: LogId },

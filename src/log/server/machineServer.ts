@@ -8,7 +8,9 @@ import type { Answer } from '../logServer.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import type { ServerRecord } from './store.ts';
 
-/** The calls of a store that each run one command of the state machine, wherever the store keeps its records. */
+/**
+ * The calls of a store that each run one command of the state machine, wherever the store keeps its records.
+ */
 export abstract class MachineServer {
   /** Resolves once the command's writes are durable. */
   protected abstract run<Kind extends CommandKind>(

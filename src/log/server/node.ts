@@ -46,7 +46,10 @@ export interface NodeOptions {
   readonly observe?: BatchObserver;
 }
 
-/** One LogServer process: a store, the state machine in front of it, and the sequencers that run in this process. */
+/**
+ * One LogServer process: a store, the state machine in front of it, and the sequencers that run in this
+ * process.
+ */
 export class LogServerNode extends MachineServer implements LogServer {
   readonly serverId: ServerId;
   readonly incarnation: Incarnation;
@@ -110,7 +113,8 @@ export class LogServerNode extends MachineServer implements LogServer {
   }
 
   /**
-   * Like `inventory`, but leaves descriptors as stored bytes for forwarding. It is not part of the `LogServer` port.
+   * Like `inventory`, but leaves descriptors as stored bytes for forwarding. It is not part of the
+   * `LogServer` port.
    */
   storedInventory(query: InventoryQuery = {}): AsyncIterable<InventoryItem | StoredLoglet> {
     return listStoredInventory(this.#store, this.toStatus(this.#store.server()), this.#checked(query));
@@ -218,8 +222,8 @@ export class LogServerNode extends MachineServer implements LogServer {
   }
 
   protected toStatus({ nextCopy: _, ...server }: ServerRecord): ServerStatus {
-    // After a failed commit the store accepts no entries, so report no room. Clients of every release then place new
-    // loglets elsewhere.
+    // After a failed commit the store accepts no entries, so report no room. Clients of every release then
+    // place new loglets elsewhere.
     const room = this.failure === undefined ? this.#store.room() : 'none';
     const { software } = this.#options;
     return { incarnation: this.incarnation, software, ...server, ...omitUndefined({ room }) };

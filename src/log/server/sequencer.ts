@@ -52,8 +52,8 @@ const STORE_BATCH = { bytes: 1024 * 1024, entries: LIMITS.batchEntries };
  *   3. Appends are acknowledged in position order, once the stores that hold them contain a commit quorum.
  *   4. `knownCommitted` is then propagated to the stores.
  *
- * A sequencer exists only in memory, so a crash ends it. The next process has a different incarnation and never resumes
- * it (`protocol.md` §3).
+ * A sequencer exists only in memory, so a crash ends it. The next process has a different incarnation and
+ * never resumes it (`protocol.md` §3).
  */
 export class Sequencer implements FeedSource {
   readonly logletId: LogletId;
@@ -117,7 +117,10 @@ export class Sequencer implements FeedSource {
     return refusal ? Promise.resolve({ outcome: 'rejected', refusal }) : this.replicate(payloads);
   }
 
-  /** Gives the payloads the next positions, and resolves once they are on a commit quorum or the sequencer stops. */
+  /**
+   * Gives the payloads the next positions, and resolves once they are on a commit quorum or the sequencer
+   * stops.
+   */
   protected replicate(payloads: readonly Uint8Array[]): Promise<AppendOutcome> {
     const from = this.#window.end;
     for (const payload of payloads) this.#window.push(payload, payload.length === 0 ? 0 : crc32c(payload));
@@ -130,8 +133,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Stops the sequencer. Every unacknowledged append gets the outcome `unknown`, because a store may hold it now or
-   * later.
+   * Stops the sequencer. Every unacknowledged append gets the outcome `unknown`, because a store may hold it
+   * now or later.
    */
   stop(refusal: Refusal, reason: string): void {
     if (this.#stopping.signal.aborted) return;
@@ -144,8 +147,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Stops accepting appends, and resolves once every accepted append has an outcome. Without a commit quorum, that
-   * takes until the timeout.
+   * Stops accepting appends, and resolves once every accepted append has an outcome. Without a commit quorum,
+   * that takes until the timeout.
    */
   async drain(refusal: Refusal): Promise<void> {
     this.#endPause();
@@ -158,8 +161,9 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Holds back all appends that arrive from now on, and resolves once all earlier ones are acknowledged. No client can
-   * then have seen more of the loglet than the returned tail. New appends are still accepted, but they wait.
+   * Holds back all appends that arrive from now on, and resolves once all earlier ones are acknowledged. No
+   * client can then have seen more of the loglet than the returned tail. New appends are still accepted, but
+   * they wait.
    */
   async pause(id: string, forMs: number): Promise<Answer<{ readonly tail: Position }>> {
     if (this.#pause === undefined) this.#beginPause(id, forMs);
@@ -224,7 +228,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Entries for a store that lags far behind are read from this server's own copy, so that memory use stays bounded.
+   * Entries for a store that lags far behind are read from this server's own copy, so that memory use stays
+   * bounded.
    */
   async entriesFrom(position: Position): Promise<readonly Entry[]> {
     if (position >= this.#window.base) {
@@ -259,8 +264,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Marks a store as full. If the others contain no commit quorum, waiting is pointless, so stop and let the log
-   * continue elsewhere.
+   * Marks a store as full. If the others contain no commit quorum, waiting is pointless, so stop and let the
+   * log continue elsewhere.
    */
   full(server: ServerId): void {
     this.#full.add(server);
@@ -285,8 +290,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Keeps the entries that some store still lacks. Above half of `queueBytes`, keeps only those that are unacknowledged
-   * or missing from this server's own copy.
+   * Keeps the entries that some store still lacks. Above half of `queueBytes`, keeps only those that are
+   * unacknowledged or missing from this server's own copy.
    */
   #release(): void {
     const cursors = this.#feeds.map((feed) => feed.cursor);
@@ -302,8 +307,8 @@ export class Sequencer implements FeedSource {
   }
 
   /**
-   * Stops the sequencer if the same append stays the oldest for a whole timeout, which means that no commit quorum
-   * responds.
+   * Stops the sequencer if the same append stays the oldest for a whole timeout, which means that no commit
+   * quorum responds.
    */
   async #watch(): Promise<void> {
     this.#watching = true;

@@ -17,7 +17,10 @@ const WRONG_STRIPE: Refusal = { code: 'wrongStripe' };
 export class Sequencers {
   readonly #options: SequencersOptions;
   readonly #live = new Map<LogletId, ReadonlyMap<number, Sequencer>>();
-  /** Loglets whose sequencer in this process has ended. They never get a second one, even if nothing was stored. */
+  /**
+   * Loglets whose sequencer in this process has ended. They never get a second one, even if nothing was
+   * stored.
+   */
   readonly #ended = new Set<LogletId>();
   #stopping = false;
 
@@ -68,7 +71,9 @@ export class Sequencers {
     return await Promise.all(pauses);
   }
 
-  /** If a sequencer has ended in the meantime, its pause did not last until now, so the answer is `notPaused`. */
+  /**
+   * If a sequencer has ended in the meantime, its pause did not last until now, so the answer is `notPaused`.
+   */
   resume(pauseId: string, logletIds: readonly LogletId[]): PausedLoglet[] {
     return logletIds.map((logletId) => ({
       logletId,
@@ -77,8 +82,8 @@ export class Sequencers {
   }
 
   /**
-   * Stops the sequencer of a sealed loglet. The local copy accepts no more entries, so no new entry can reach every
-   * store.
+   * Stops the sequencer of a sealed loglet. The local copy accepts no more entries, so no new entry can reach
+   * every store.
    */
   sealed(logletId: LogletId): void {
     const localTail = this.#options.view.loglet(logletId)?.localTail ?? 0n;
@@ -89,7 +94,8 @@ export class Sequencers {
   }
 
   /**
-   * Remembers that the sequencer ended, because a copy that is provisioned again under the same id would look unused.
+   * Remembers that the sequencer ended, because a copy that is provisioned again under the same id would look
+   * unused.
    */
   dropped(logletId: LogletId): void {
     this.#stop(logletId, notProvisioned(logletId), 'the loglet was dropped');
@@ -128,8 +134,8 @@ export class Sequencers {
   }
 
   /**
-   * Starts a sequencer only on a copy that has never been written to. One that resumed another sequencer's work could
-   * assign a position twice.
+   * Starts a sequencer only on a copy that has never been written to. One that resumed another sequencer's
+   * work could assign a position twice.
    */
   #start(logletId: LogletId): ReadonlyMap<number, Sequencer> | Refusal {
     const { view, self, incarnation } = this.#options;

@@ -18,7 +18,9 @@ export interface RunningLogServer {
   stop(): Promise<void>;
 }
 
-/** Serves a store over HTTP. Throws `E_NEEDS_TLS`, `E_WRONG_STORE`, `E_STORE_LOCKED` or `E_STORE_UNFORMATTED`. */
+/**
+ * Serves a store over HTTP. Throws `E_NEEDS_TLS`, `E_WRONG_STORE`, `E_STORE_LOCKED` or `E_STORE_UNFORMATTED`.
+ */
 export async function startLogServer(options: LogServerOptions): Promise<RunningLogServer> {
   const server = newHttpServer(options, {
     name: `LogServer ${options.serverId}`,

@@ -12,8 +12,9 @@ export interface ServerRecord extends Omit<ServerStatus, 'incarnation' | 'softwa
 }
 
 /**
- * The record of one loglet's copy, without the descriptor, which is large and immutable. Entries are keyed by `copy`, a
- * number that is never reused, so deleting a dropped copy's entries in the background cannot affect a later copy.
+ * The record of one loglet's copy, without the descriptor, which is large and immutable. Entries are keyed by
+ * `copy`, a number that is never reused, so deleting a dropped copy's entries in the background cannot affect
+ * a later copy.
  */
 export interface LogletRecord extends Omit<LogletState, 'descriptor' | 'checkedTo'> {
   readonly logletId: LogletId;
@@ -55,9 +56,9 @@ export type CheckedRecord = LogletRecord & Pick<LogletState, 'checkedTo'>;
 /** The storage of a LogServer. Its view shows only committed, durable data, so a reply may rely on it. */
 export interface LogStore extends View {
   /**
-   * Applies the writes atomically, and resolves once they are durable. Throws `StoreFullError` if there is no room, in
-   * which case nothing was written. After any other error the store must not be used again, because it is unknown what
-   * was written.
+   * Applies the writes atomically, and resolves once they are durable. Throws `StoreFullError` if there is no
+   * room, in which case nothing was written. After any other error the store must not be used again, because
+   * it is unknown what was written.
    */
   commit(writes: readonly Write[]): Promise<void>;
 
@@ -76,7 +77,10 @@ export interface LogStore extends View {
   close(): Promise<void>;
 }
 
-/** There is no room for a batch, and none of it was written. Reads still work, as do commits that need no new space. */
+/**
+ * There is no room for a batch, and none of it was written. Reads still work, as do commits that need no new
+ * space.
+ */
 export class StoreFullError extends Error {
   override readonly name = 'StoreFullError';
 }

@@ -11,7 +11,10 @@ export interface FeedSource {
   readonly logletId: LogletId;
   /** The sequencer's stripe, if the sequencers of several stripes write to the same stores. */
   readonly sharedStripe: number | undefined;
-  /** The position below which entries may be sent: the next one to be assigned, or the start of the current pause. */
+  /**
+   * The position below which entries may be sent: the next one to be assigned, or the start of the current
+   * pause.
+   */
   end(): Position;
   /** Every position of the loglet below this one is durable. */
   committed(): Position;
@@ -35,12 +38,16 @@ interface FeedOptions {
 }
 
 const BACK_OFF = { firstMs: 20, mostMs: 1_000 };
-/** How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty batch. */
+/**
+ * How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty
+ * batch.
+ */
 const IDLE_FLUSH_MS = 3;
 
 /**
- * Sends a loglet's entries to one store, in order, with one batch in flight. Entries that accumulate meanwhile form the
- * next batch. An unreachable store is retried until the sequencer stops, because sending an entry twice is harmless.
+ * Sends a loglet's entries to one store, in order, with one batch in flight. Entries that accumulate
+ * meanwhile form the next batch. An unreachable store is retried until the sequencer stops, because sending
+ * an entry twice is harmless.
  */
 export class StoreFeed {
   readonly serverId: ServerId;
@@ -85,11 +92,12 @@ export class StoreFeed {
   }
 
   /**
-   * Waits briefly first: a new entry would carry `knownCommitted` for free, whereas an empty batch costs the store a
-   * commit.
+   * Waits briefly first: a new entry would carry `knownCommitted` for free, whereas an empty batch costs the
+   * store a commit.
    */
   async #flushWhenIdle(): Promise<void> {
-    // A wake-up does not cancel the sleep, because aborting it costs more than letting such a short timer expire.
+    // A wake-up does not cancel the sleep, because aborting it costs more than letting such a short timer
+    // expire.
     await Promise.race([this.#woken(), this.#options.clock.sleep(IDLE_FLUSH_MS)]);
     if (!this.#options.signal.aborted && this.#cursor === this.#source.end()) await this.#send();
   }
@@ -118,8 +126,8 @@ export class StoreFeed {
     if (!answer.ok) return this.#refused(answer.refusal);
     this.#pauses = 0;
     this.#told = knownCommitted;
-    // Advance by the entries sent, not to the tail that the store reports, because only this sequencer's own entries
-    // count.
+    // Advance by the entries sent, not to the tail that the store reports, because only this sequencer's own
+    // entries count.
     this.#cursor += BigInt(entries.length);
     if (entries.length > 0) this.#source.held(this.serverId, this.#cursor);
   }
@@ -129,7 +137,8 @@ export class StoreFeed {
       return this.#source.fatal(refusal, this.serverId);
     if (refusal.code === 'full') this.#source.full(this.serverId);
     if (refusal.code === 'gap' && refusal.localTail < this.#cursor) this.#cursor = refusal.localTail;
-    // The store has trimmed these entries, so it no longer needs them. Continue at the first position that it holds.
+    // The store has trimmed these entries, so it no longer needs them. Continue at the first position that it
+    // holds.
     else if (refusal.code === 'trimmed' && refusal.firstHeld > this.#cursor) this.#cursor = refusal.firstHeld;
     await this.#pause();
   }

@@ -35,9 +35,9 @@ interface Merge {
 const HOLD_MS = 500;
 
 /**
- * Interleaves the stripes that share a store, so that the store holds an ordinary gapless copy (protocol §12). Each
- * sequencer has one request in flight. Once all stripes cover the copy's tail, the range that they have in common is
- * stored with a single command. A request is acknowledged when the copy holds all of it.
+ * Interleaves the stripes that share a store, so that the store holds an ordinary gapless copy (protocol
+ * §12). Each sequencer has one request in flight. Once all stripes cover the copy's tail, the range that they
+ * have in common is stored with a single command. A request is acknowledged when the copy holds all of it.
  */
 export class StripeMerger {
   readonly #options: MergerOptions;
@@ -61,7 +61,10 @@ export class StripeMerger {
     });
   }
 
-  /** Responds to the requests that need not wait any longer, and stores what can be stored. A seal must also call it. */
+  /**
+   * Responds to the requests that need not wait any longer, and stores what can be stored. A seal must also
+   * call it.
+   */
   advance(logletId: LogletId): void {
     const merge = this.#merges.get(logletId);
     if (merge === undefined || merge.isWriting) return;

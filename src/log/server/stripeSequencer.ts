@@ -19,10 +19,10 @@ interface EarlyPart {
 const POLL = { firstMs: 40, mostMs: 500 };
 
 /**
- * The sequencer of one stripe (protocol §12). A client reserves positions from the sequencer of stripe 0, and then sends
- * each sequencer its part of the batch. Parts are replicated in the order of their positions, whatever the order in
- * which they arrive. If a part never arrives because its client died, the sequencer stops, and the log continues in a
- * new loglet that starts at the gap.
+ * The sequencer of one stripe (protocol §12). A client reserves positions from the sequencer of stripe 0, and
+ * then sends each sequencer its part of the batch. Parts are replicated in the order of their positions,
+ * whatever the order in which they arrive. If a part never arrives because its client died, the sequencer
+ * stops, and the log continues in a new loglet that starts at the gap.
  */
 export class StripeSequencer extends Sequencer {
   readonly #options: SequencerOptions;
@@ -92,7 +92,10 @@ export class StripeSequencer extends Sequencer {
     this.#early.clear();
   }
 
-  /** A shared store acknowledges a position only after all earlier ones, so only separate stripes must ask the others. */
+  /**
+   * A shared store acknowledges a position only after all earlier ones, so only separate stripes must ask the
+   * others.
+   */
   protected override advanced(acknowledged: Position): void {
     if (this.separateStripe === undefined) super.advanced(acknowledged);
     else if (!this.#isPolling) this.#pollOthers().catch((error) => this.broken(error));
@@ -139,7 +142,10 @@ export class StripeSequencer extends Sequencer {
     this.#isWatching = false;
   }
 
-  /** Learns how far all stripes are durable, so that this stripe's stores can serve readers. Appends do not wait for it. */
+  /**
+   * Learns how far all stripes are durable, so that this stripe's stores can serve readers. Appends do not
+   * wait for it.
+   */
   async #pollOthers(): Promise<void> {
     this.#isPolling = true;
     let idlePolls = 0;

@@ -5,8 +5,8 @@ import { DrError, messageOf } from '../../core/errors.ts';
 import type { Clock } from '../../system/ports.ts';
 
 /**
- * The permissions of each role, beyond the calls that need no role. Reading and appending are separate, because a
- * producer need not see the entries of others.
+ * The permissions of each role, beyond the calls that need no role. Reading and appending are separate,
+ * because a producer need not see the entries of others.
  */
 const MAY = {
   /** Status, states, chains and metrics; no entries. */
@@ -34,7 +34,10 @@ type Verdict = { readonly verdict: 'granted' | 'weak'; readonly who: string } | 
 
 /** Decides which clients may make which calls. */
 export interface Access {
-  /** Returns `unknown` if the client is not listed, and `weak` if it is listed but its roles do not allow the call. */
+  /**
+   * Returns `unknown` if the client is not listed, and `weak` if it is listed but its roles do not allow the
+   * call.
+   */
   check(shown: Shown, needed: Role): Verdict;
 }
 
@@ -46,9 +49,9 @@ interface Entry {
 }
 
 /**
- * Parses lines of the form `<roles> <token> [name]` or `<roles> certificate:<common name>`, with comma-separated roles.
- * Empty lines and lines that start with `#` are ignored. A client that matches several lines has the roles of all of
- * them.
+ * Parses lines of the form `<roles> <token> [name]` or `<roles> certificate:<common name>`, with
+ * comma-separated roles. Empty lines and lines that start with `#` are ignored. A client that matches several
+ * lines has the roles of all of them.
  */
 export function parseAccess(text: string): Access {
   const lines = text.split('\n').map((line, at) => ({ text: line.trim(), number: at + 1 }));
@@ -58,7 +61,8 @@ export function parseAccess(text: string): Access {
     check({ authorization, certificate }, needed) {
       const given = digest(/^Bearer (.+)$/i.exec(authorization ?? '')?.[1] ?? '');
       const subject = certificate === undefined ? undefined : CERTIFICATE + certificate;
-      // Compare every token, each in constant time, so that timing does not reveal how much of a token was correct.
+      // Compare every token, each in constant time, so that timing does not reveal how much of a token was
+      // correct.
       const held = entries.filter(({ who, digest }) =>
         digest === undefined ? who === subject : timingSafeEqual(digest, given),
       );
@@ -84,7 +88,8 @@ function parseLine({ text, number }: { readonly text: string; readonly number: n
   const [token = '', name = `line ${number}`, ...more] = rest.split(/\s+/);
   if (token.length < SHORTEST_TOKEN || more.length > 0)
     throw unusable(
-      `Line ${number} is neither "<roles> <token> [name]", with a token of at least ${SHORTEST_TOKEN} characters, nor "<roles> ${CERTIFICATE}<common name>".`,
+      `Line ${number} is neither "<roles> <token> [name]", ` +
+        `with a token of at least ${SHORTEST_TOKEN} characters, nor "<roles> ${CERTIFICATE}<common name>".`,
     );
   return { who: `token:${name}`, roles, digest: digest(token) };
 }
@@ -99,7 +104,10 @@ function unusable(what: string): DrError {
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** The client's name for logs: `token:alice`, `certificate:alice`, or `local` if no authentication is required. */
+    /**
+     * The client's name for logs: `token:alice`, `certificate:alice`, or `local` if no authentication is
+     * required.
+     */
     who: string;
   }
 }
@@ -110,9 +118,9 @@ export type Outcome = { readonly outcome: 'done' | 'refused' | 'denied' | 'unkno
 >;
 
 /**
- * The audit log. Each change writes two lines with the same id: `begun` before it starts, and then its outcome. A
- * server that is killed in between has still recorded who requested the change. With only a line afterwards, a durable
- * seal could have no recorded author.
+ * The audit log. Each change writes two lines with the same id: `begun` before it starts, and then its
+ * outcome. A server that is killed in between has still recorded who requested the change. With only a line
+ * afterwards, a durable seal could have no recorded author.
  */
 export class Audit {
   readonly #server: string;

@@ -13,10 +13,16 @@ interface Batch {
 }
 
 const CHUNK_CHARS = 256 * 1024;
-/** Finished lines are sent at least this often, so that the client can tell a long batch from a stalled server. */
+/**
+ * Finished lines are sent at least this often, so that the client can tell a long batch from a stalled
+ * server.
+ */
 const FLUSH_MS = 100;
 
-/** Runs the calls of a batch and streams their responses (see `wire/batch.ts`). A call that throws fails alone. */
+/**
+ * Runs the calls of a batch and streams their responses (see `wire/batch.ts`). A call that throws fails
+ * alone.
+ */
 export function sendBatch(
   server: HttpServer,
   reply: FastifyReply,

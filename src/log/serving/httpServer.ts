@@ -25,8 +25,8 @@ export interface Serving {
   /** Listen on this unix socket instead. */
   readonly socket?: string;
   /**
-   * Called for every connection, and returns the same object until a file changes. Any address other than loopback
-   * requires both `tls` and `access`.
+   * Called for every connection, and returns the same object until a file changes. Any address other than
+   * loopback requires both `tls` and `access`.
    */
   readonly tls?: () => ServerTls;
   readonly access?: Access;
@@ -61,8 +61,8 @@ export interface HttpServer {
 const STOP_TIMEOUT_MS = 10_000;
 
 /**
- * Sets up an HTTP server without routes. Throws `E_NEEDS_TLS` rather than listen on an exposed address without
- * credentials.
+ * Sets up an HTTP server without routes. Throws `E_NEEDS_TLS` rather than listen on an exposed address
+ * without credentials.
  */
 export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
   assertSafe(serving, kind);
@@ -92,7 +92,9 @@ export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
 function assertSafe({ host, socket, tls, access }: Serving, { name, harm }: Kind): void {
   if (socket !== undefined || isLoopback(host) || (tls !== undefined && access !== undefined)) return;
   throw new DrError('E_NEEDS_TLS', {
-    message: `The ${name} refuses to listen on ${host}, because anyone who can reach it there could ${harm}. Nothing was opened.`,
+    message:
+      `The ${name} refuses to listen on ${host}, because anyone who can reach it there could ${harm}. ` +
+      'Nothing was opened.',
   });
 }
 
@@ -143,8 +145,8 @@ function guardRequests(server: FastifyInstance, { host, socket, access }: Servin
   const isLocal = socket === undefined && isLoopback(host);
   server.decorateRequest('who', 'local');
   server.addHook('onRequest', async (request) => {
-    // DNS rebinding: a web page in a local browser could send requests here under its own host name and read the
-    // responses.
+    // DNS rebinding: a web page in a local browser could send requests here under its own host name and read
+    // the responses.
     if (isLocal && !isLoopback(nameIn(request.headers.host))) {
       const message = 'This server accepts requests only for loopback addresses.';
       throw new BadRequest(message, { status: 421, code: 'E_DENIED' });
@@ -198,7 +200,9 @@ async function listen(server: FastifyInstance, serving: Serving, { name }: Kind)
   } catch (cause) {
     if (!(cause instanceof Error) || !('syscall' in cause)) throw cause;
     throw new DrError('E_CONFIG', {
-      message: `The ${name} cannot listen on ${socket ?? `${host}:${port}`}: ${cause.message}. Its data is unchanged.`,
+      message:
+        `The ${name} cannot listen on ${socket ?? `${host}:${port}`}: ${cause.message}. ` +
+        'Its data is unchanged.',
       hint: 'Choose another address, or stop the process that is listening there.',
       cause,
     });
@@ -243,15 +247,17 @@ export const STATUS: Readonly<Record<PortFailure, number>> = {
 };
 
 /**
- * No valid request is nested more deeply, or has shorter values on average. Any other document is meaningless here, and
- * costs a multiple of its size to parse.
+ * No valid request is nested more deeply, or has shorter values on average. Any other document is meaningless
+ * here, and costs a multiple of its size to parse.
  */
 const DEEPEST = 32;
 const SHORTEST_BYTES = 3;
 /** A document up to this size is exempt from the check on value length. */
 const SHORT_BYTES = 4_096;
 
-/** Parses a request body as JSON, but first rejects one that would be disproportionately expensive to parse. */
+/**
+ * Parses a request body as JSON, but first rejects one that would be disproportionately expensive to parse.
+ */
 function parsedJson(text: string): unknown {
   const { values, depth } = measureJson(text);
   if (depth > DEEPEST) throw new BadRequest(`The request is nested more than ${DEEPEST} levels deep.`);
@@ -266,7 +272,10 @@ function parsedJson(text: string): unknown {
   }
 }
 
-/** Estimates the number of values by counting arrays, objects and commas. It stops once the depth exceeds `DEEPEST`. */
+/**
+ * Estimates the number of values by counting arrays, objects and commas. It stops once the depth exceeds
+ * `DEEPEST`.
+ */
 function measureJson(text: string): { readonly values: number; readonly depth: number } {
   let values = 0;
   let depth = 0;

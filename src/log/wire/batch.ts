@@ -1,9 +1,9 @@
 import { z } from 'zod';
 
 /**
- * Batches of calls, which the LogServer and the MetaStore server both accept. `POST /v1/batch/<call>` carries many calls
- * of one kind. The response has one JSON line for each, in the same order, with the status and the body that the call
- * would have received alone. A batch is not atomic: each call succeeds or fails by itself.
+ * Batches of calls, which the LogServer and the MetaStore server both accept. `POST /v1/batch/<call>` carries
+ * many calls of one kind. The response has one JSON line for each, in the same order, with the status and the
+ * body that the call would have received alone. A batch is not atomic: each call succeeds or fails by itself.
  */
 export const CALLS_PER_BATCH = 500;
 
@@ -26,8 +26,8 @@ const LINE_START = /^\{"status":(\d{3}),"body":$/;
 const LINE_START_BYTES = '{"status":200,"body":'.length;
 
 /**
- * Splits a response without parsing the bodies, which each caller decodes as it would an ordinary response. Returns
- * `undefined` if a line is malformed or truncated.
+ * Splits a response without parsing the bodies, which each caller decodes as it would an ordinary response.
+ * Returns `undefined` if a line is malformed or truncated.
  */
 export function decodeBatchLines(response: Buffer): BatchLine[] | undefined {
   const lines: BatchLine[] = [];

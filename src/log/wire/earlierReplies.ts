@@ -3,8 +3,8 @@ import { spanAt, union } from '../../core/archive.ts';
 /** Reads the records and replies of a dda11f9d LogServer. */
 
 /**
- * dda11f9d listed damaged entries as single positions. Converts such a list to the JSON form of spans, and returns any
- * other value unchanged.
+ * dda11f9d listed damaged entries as single positions. Converts such a list to the JSON form of spans, and
+ * returns any other value unchanged.
  */
 export function upgradePositions(list: unknown): unknown {
   const isPosition = (one: unknown): one is string => typeof one === 'string' && /^\d{1,19}$/.test(one);
@@ -14,8 +14,8 @@ export function upgradePositions(list: unknown): unknown {
 }
 
 /**
- * Rewrites every `corrupt` list in a JSON text to the current form. Almost no text has such a list, so the text is
- * searched before it is parsed.
+ * Rewrites every `corrupt` list in a JSON text to the current form. Almost no text has such a list, so the
+ * text is searched before it is parsed.
  */
 export function upgradeDamageLists(text: string): string {
   if (!text.includes('"corrupt":["')) return text;
@@ -25,8 +25,8 @@ export function upgradeDamageLists(text: string): string {
 }
 
 /**
- * Whether an error reply means that the server is too old for a call, or for one of its parameters. Such a call had no
- * effect.
+ * Whether an error reply means that the server is too old for a call, or for one of its parameters. Such a
+ * call had no effect.
  */
 export function isUnsupportedCall(
   status: number,

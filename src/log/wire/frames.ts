@@ -17,8 +17,8 @@ import { inventoryItemSchema } from './logServer.ts';
  *   header   "VLF1" · u32 count · u64 mark · u32 CRC-32C of everything else but the magic
  *   entry    u64 position · u32 length · u32 CRC-32C of the payload · payload
  *
- * `mark` carries `knownCommitted`, if the message has one. The checksum covers the mark, because a damaged mark would
- * let a store serve uncommitted entries.
+ * `mark` carries `knownCommitted`, if the message has one. The checksum covers the mark, because a damaged
+ * mark would let a store serve uncommitted entries.
  */
 export const FRAME_TYPE = 'application/vnd.vlog-dr.entries';
 
@@ -51,7 +51,9 @@ export function encodeFrame({ mark, entries }: Frame): Buffer {
   return frame;
 }
 
-/** Throws `PortError` `corrupt` unless the frame is complete and intact, and its positions are consecutive. */
+/**
+ * Throws `PortError` `corrupt` unless the frame is complete and intact, and its positions are consecutive.
+ */
 export function decodeFrame(frame: Buffer): Frame {
   if (frame.length < HEADER_BYTES || frame.readUInt32BE(0) !== MAGIC) throw broken('it has no frame header');
   if (checksum(frame) !== frame.readUInt32BE(16)) throw broken('its checksum is wrong');
@@ -101,8 +103,8 @@ function broken(message: string): PortError {
  *   kind 1   an inventory item as JSON, as in the line-based form
  *   kind 2   a loglet: u32 length of the state · its id and state as JSON, without the descriptor · the descriptor's bytes
  *
- * A descriptor travels as it is stored: canonical JSON, whose SHA-256 is its digest. A server therefore need not decode
- * it, and a client that receives the same bytes from several servers decodes them only once.
+ * A descriptor travels as it is stored: canonical JSON, whose SHA-256 is its digest. A server therefore need
+ * not decode it, and a client that receives the same bytes from several servers decodes them only once.
  */
 export const INVENTORY_TYPE = 'application/vnd.vlog-dr.inventory';
 

@@ -47,12 +47,17 @@ export const refusalSchema = z.discriminatedUnion('code', [
   z.strictObject({ code: z.literal('corrupt'), position: positionSchema }),
   z.strictObject({ code: z.literal('sequencerGone'), incarnation: incarnationSchema }),
   z.strictObject({ code: z.literal('notPaused') }),
-  /** The request names a stripe that this copy or process does not have, or fails to name the one that it has. */
+  /**
+   * The request names a stripe that this copy or process does not have, or fails to name the one that it has.
+   */
   z.strictObject({ code: z.literal('wrongStripe') }),
   z.strictObject({ code: z.literal('full'), detail: z.string() }),
 ]);
 
-/** The body of an HTTP 409. The request was certainly not executed, and the refusal describes the actual state. */
+/**
+ * The body of an HTTP 409. The request was certainly not executed, and the refusal describes the actual
+ * state.
+ */
 export const refusedSchema = z.strictObject({ refusal: refusalSchema });
 
 /** The body of every other failure. */
@@ -91,11 +96,16 @@ export const appendOutcomeSchema = z.discriminatedUnion('outcome', [
   z.strictObject({ outcome: z.literal('acknowledged'), from: positionSchema }),
   /** The entries were certainly not stored anywhere, so the append may be retried elsewhere. */
   z.strictObject({ outcome: z.literal('rejected'), refusal: refusalSchema }),
-  /** The sequencer stopped after it assigned positions. The outcome is settled once the loglet's end is final. */
+  /**
+   * The sequencer stopped after it assigned positions. The outcome is settled once the loglet's end is final.
+   */
   z.strictObject({ outcome: z.literal('unknown'), from: positionSchema, reason: z.string() }),
 ]);
 
-/** The maximum number of loglets in one call. It is limited because the response may contain their descriptors. */
+/**
+ * The maximum number of loglets in one call. It is limited because the response may contain their
+ * descriptors.
+ */
 export const LOGLETS_PER_CALL = 1_000;
 
 const logletIds = z.array(logletIdSchema).max(LOGLETS_PER_CALL);
@@ -124,7 +134,8 @@ export const JSON_CALLS = {
   pledge: {
     role: 'operate',
     summary:
-      'Promise to stay in service: a `retire` request based on an earlier inspection of the store is then refused.',
+      'Promise to stay in service: ' +
+      'a `retire` request based on an earlier inspection of the store is then refused.',
     body: z.strictObject({ generation }),
     reply: serverStatusSchema,
   },
@@ -147,7 +158,8 @@ export const JSON_CALLS = {
   provisionCopy: {
     role: 'operate',
     summary:
-      'Start an additional copy of a loglet that has ended. The copy is sealed and empty until `repair` fills it.',
+      'Start an additional copy of a loglet that has ended. ' +
+      'The copy is sealed and empty until `repair` fills it.',
     body: z.strictObject({
       generation,
       descriptor: descriptorSchema,

@@ -22,7 +22,9 @@ export function isZooKeeperUrl(url: string): boolean {
   return SCHEME.test(url);
 }
 
-/** Parses `zk://host:port,host:port/path`. The scheme `zookeeper` means the same, and `zks` connects with TLS. */
+/**
+ * Parses `zk://host:port,host:port/path`. The scheme `zookeeper` means the same, and `zks` connects with TLS.
+ */
 export function parseZooKeeperUrl(url: string): ZooKeeperAddress {
   const parsed = parse(url);
   if (typeof parsed !== 'string') return parsed;

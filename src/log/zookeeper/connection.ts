@@ -31,7 +31,9 @@ interface MultiResult {
 type Callback<T> = (error: { name: string } | null | undefined, value: () => T, index?: number) => void;
 
 const CONNECTING = 1;
-/** vlog-dr creates no ephemeral znodes, so this only limits how long a server remembers an abandoned session. */
+/**
+ * vlog-dr creates no ephemeral znodes, so this only limits how long a server remembers an abandoned session.
+ */
 const SESSION_TIMEOUT_MS = 20_000;
 const CLOSE_MS = 250;
 const ACLS = ACL as unknown as Readonly<Record<'OPEN_ACL_UNSAFE' | 'CREATOR_ALL_ACL', ACL[]>>;
@@ -40,8 +42,8 @@ const ANYONE_MAY_ADD = new ACL(Permission.READ | Permission.CREATE, new Id('worl
 /**
  * One session on one socket to one server. It never reconnects.
  *
- * The library encodes requests and matches replies, but this class owns the socket. Left to itself, the library
- * reconnects forever, and sends queued writes long after their callers have timed out.
+ * The library encodes requests and matches replies, but this class owns the socket. Left to itself, the
+ * library reconnects forever, and sends queued writes long after their callers have timed out.
  */
 export class Connection {
   readonly server: ZooKeeperServer;
@@ -140,7 +142,10 @@ export class Connection {
     );
   }
 
-  /** Drops the connection, and fails every outstanding request. Requests that were not sent yet are never sent. */
+  /**
+   * Drops the connection, and fails every outstanding request. Requests that were not sent yet are never
+   * sent.
+   */
   destroy(reason: string, isDenied = false): void {
     if (this.#loss !== undefined) return;
     this.#loss = new ConnectionLost(reason, isDenied);

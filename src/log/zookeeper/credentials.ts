@@ -10,8 +10,8 @@ export interface DigestAuth {
 const VARIABLE = 'VLOG_DR_ZOOKEEPER_AUTH';
 
 /**
- * Reads `user:password` from VLOG_DR_ZOOKEEPER_AUTH, or from the file that VLOG_DR_ZOOKEEPER_AUTH_FILE names. Returns
- * `undefined` if neither is set.
+ * Reads `user:password` from VLOG_DR_ZOOKEEPER_AUTH, or from the file that VLOG_DR_ZOOKEEPER_AUTH_FILE names.
+ * Returns `undefined` if neither is set.
  */
 export function readDigestAuth(env: NodeJS.ProcessEnv): DigestAuth | undefined {
   const file = env[`${VARIABLE}_FILE`];
@@ -20,7 +20,9 @@ export function readDigestAuth(env: NodeJS.ProcessEnv): DigestAuth | undefined {
   const colon = text.indexOf(':');
   if (colon > 0) return { username: text.slice(0, colon), password: text.slice(colon + 1) };
   throw new DrError('E_USAGE', {
-    message: `The ZooKeeper credentials in ${env[VARIABLE] ? VARIABLE : file} are not in the form user:password. Nothing was done.`,
+    message:
+      `The ZooKeeper credentials in ${env[VARIABLE] ? VARIABLE : file} are not in the form user:password. ` +
+      'Nothing was done.',
     hint: `Correct them, or unset ${VARIABLE} and ${VARIABLE}_FILE to connect without authentication.`,
   });
 }

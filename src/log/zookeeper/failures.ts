@@ -30,7 +30,9 @@ export function replyError(name: string, code: string, isWrite: boolean): PortEr
 
 /** The connection ended before the reply arrived. */
 export class ConnectionLost extends Error {
-  /** Whether the server rejected the credentials or the TLS handshake failed, so that a retry cannot succeed. */
+  /**
+   * Whether the server rejected the credentials or the TLS handshake failed, so that a retry cannot succeed.
+   */
   readonly isDenied: boolean;
 
   constructor(reason: string, isDenied = false) {

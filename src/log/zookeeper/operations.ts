@@ -17,7 +17,9 @@ export type Operation =
       readonly type: 'create';
       readonly path: string;
       readonly data?: Uint8Array | undefined;
-      /** If true, every user may list the znode and create children, in addition to the creator's full access. */
+      /**
+       * If true, every user may list the znode and create children, in addition to the creator's full access.
+       */
       readonly isShared?: boolean;
     }
   | {
@@ -41,15 +43,17 @@ export type WriteOutcome =
 export const REPLICATION_BYTES = 1024;
 
 /**
- * The largest request that is sent. A server drops the connection instead of returning an error if a request exceeds
- * `jute.maxbuffer`, which is 1 MiB minus one byte by default.
+ * The largest request that is sent. A server drops the connection instead of returning an error if a request
+ * exceeds `jute.maxbuffer`, which is 1 MiB minus one byte by default.
  */
 export const MAX_REQUEST_BYTES: number = 1024 * 1024 - REPLICATION_BYTES;
 
 /** An upper bound for the header, lengths, flags and ACL of one operation. */
 const OPERATION_OVERHEAD = 128;
 
-/** Returns an upper bound for the bytes that an operation adds to a request, if paths are relative to `root`. */
+/**
+ * Returns an upper bound for the bytes that an operation adds to a request, if paths are relative to `root`.
+ */
 export function operationBytes(operation: Operation, root: string): number {
   const data = 'data' in operation ? (operation.data?.byteLength ?? 0) : 0;
   return OPERATION_OVERHEAD + Buffer.byteLength(root + operation.path) + data;

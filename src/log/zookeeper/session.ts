@@ -30,7 +30,10 @@ export interface SessionOptions {
   readonly url: string;
   /** Limits each call, and separately the search for a server if there is no connection. */
   readonly timeoutMs: number;
-  /** The default comes from the environment (see `readDigestAuth`). New znodes are accessible only to this user. */
+  /**
+   * The default comes from the environment (see `readDigestAuth`). New znodes are accessible only to this
+   * user.
+   */
   readonly auth?: DigestAuth | undefined;
   /** Used only with a `zks://` URL. */
   readonly tls?: ZooKeeperTls | undefined;
@@ -46,18 +49,20 @@ const REJECTIONS: Readonly<Record<string, Rejection>> = {
   BAD_VERSION: 'badVersion',
   NOT_EMPTY: 'notEmpty',
 };
-/** A server that has not granted a session after this time may be frozen, so the next one is tried as well. */
+/**
+ * A server that has not granted a session after this time may be frozen, so the next one is tried as well.
+ */
 const NEXT_SERVER_MS = 300;
 /** A transaction that changes nothing. See `sync`. */
 const BARRIER: readonly Operation[] = [{ type: 'check', path: '/' }];
 
 /**
- * A client of one ensemble. It connects on the first call, and opens a new session on the next call after a connection
- * or session is lost. Paths are relative to the path of the URL, and `/` is that znode itself.
+ * A client of one ensemble. It connects on the first call, and opens a new session on the next call after a
+ * connection or session is lost. Paths are relative to the path of the URL, and `/` is that znode itself.
  *
  * No request is ever retried. Every call may throw `PortError`: `unavailable` means that it had no effect,
- * `outcomeUnknown` that a write was sent but not answered, and `denied` that it can never succeed. A write with an
- * unknown outcome may still take effect after later calls.
+ * `outcomeUnknown` that a write was sent but not answered, and `denied` that it can never succeed. A write
+ * with an unknown outcome may still take effect after later calls.
  *
  * Reads come from one server, which may lag. Call `sync` first if the result decides anything.
  */
@@ -102,8 +107,8 @@ export class ZooKeeperSession {
   }
 
   /**
-   * Returns the names in no particular order, or `undefined` if the znode does not exist. This client accepts a list of
-   * any size, but ZooKeeper's own tools cannot read one that exceeds 1 MB.
+   * Returns the names in no particular order, or `undefined` if the znode does not exist. This client accepts
+   * a list of any size, but ZooKeeper's own tools cannot read one that exceeds 1 MB.
    */
   async children(path: string): Promise<string[] | undefined> {
     return await this.#read('children', (connection) => connection.children(this.#absolute(path)));
@@ -112,9 +117,9 @@ export class ZooKeeperSession {
   /**
    * Guarantees that later reads see every write that was acknowledged, to any client, before this call.
    *
-   * ZooKeeper's own `sync` request is answered by the leader alone, which may have been deposed without knowing it.
-   * This call commits a transaction that changes nothing, which needs a quorum. Concurrent callers share a transaction,
-   * but never one that was sent before they called.
+   * ZooKeeper's own `sync` request is answered by the leader alone, which may have been deposed without
+   * knowing it. This call commits a transaction that changes nothing, which needs a quorum. Concurrent
+   * callers share a transaction, but never one that was sent before they called.
    */
   sync(): Promise<void> {
     this.#nextSync ??= this.#runningSync.then(() => {
@@ -138,14 +143,16 @@ export class ZooKeeperSession {
     return this.multi([{ type: 'delete', path, version }]);
   }
 
-  /** Applies all operations atomically, or none. Throws `denied` if they exceed `maxRequestBytes` in total. */
+  /**
+   * Applies all operations atomically, or none. Throws `denied` if they exceed `maxRequestBytes` in total.
+   */
   multi(operations: readonly Operation[]): Promise<WriteOutcome> {
     return this.#write(operations.map((one) => ({ ...one, path: this.#absolute(one.path) })));
   }
 
   /**
-   * Creates a znode and its missing ancestors, including the path of the URL, without data. It is idempotent. Other
-   * clusters may need the ancestors above the path of the URL, so every user may add children to those.
+   * Creates a znode and its missing ancestors, including the path of the URL, without data. It is idempotent.
+   * Other clusters may need the ancestors above the path of the URL, so every user may add children to those.
    */
   ensurePath(path: string): Promise<void> {
     return this.#ensure(this.#absolute(path));
@@ -180,12 +187,18 @@ export class ZooKeeperSession {
     throw new PortError('denied', {
       subject: 'zookeeper create',
       message: `${path} cannot be created (${created.detail})`,
-      hint: `Check the credentials, or let this user create children of ${parent || '/'}. If another cluster created that znode, its user can run \`setAcl ${parent || '/'} auth::cdrwa,world:anyone:cr\` in zkCli.sh.`,
+      hint:
+        `Check the credentials, or let this user create children of ${parent || '/'}. ` +
+        'If another cluster created that znode, ' +
+        `its user can run \`setAcl ${parent || '/'} auth::cdrwa,world:anyone:cr\` in zkCli.sh.`,
       cause: created,
     });
   }
 
-  /** Since ZooKeeper 3.8.4 and 3.9.2, `exists` is denied for a znode that exists but that the user may not read. */
+  /**
+   * Since ZooKeeper 3.8.4 and 3.9.2, `exists` is denied for a znode that exists but that the user may not
+   * read.
+   */
   async #exists(path: string): Promise<boolean> {
     const reply = await this.#call('stat', false, (connection) => connection.stat(path));
     if ('value' in reply) return reply.value !== undefined;
@@ -202,7 +215,9 @@ export class ZooKeeperSession {
     if (bytes > this.maxRequestBytes)
       throw new PortError('denied', {
         subject: 'zookeeper write',
-        message: `the request has ${bytes} bytes, but ZooKeeper accepts at most ${this.maxRequestBytes}. It was not sent`,
+        message:
+          `the request has ${bytes} bytes, but ZooKeeper accepts at most ${this.maxRequestBytes}. ` +
+          'It was not sent',
         hint: 'Write less data at once.',
       });
     const reply = await this.#call('write', true, (connection) => connection.multi(operations));

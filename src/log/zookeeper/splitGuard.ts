@@ -4,7 +4,10 @@ import { systemClock } from '../../system/machine.ts';
 import { formatServer, type ZooKeeperServer } from './address.ts';
 import type { ServerStatus } from './serverStatus.ts';
 
-/** After the connected server has answered, the others get this long. A hung member must not cost a full timeout. */
+/**
+ * After the connected server has answered, the others get this long. A hung member must not cost a full
+ * timeout.
+ */
 const GRACE_MS = 300;
 /** How often the members are asked while calls are being made. */
 const INTERVAL_MS = 1_000;
@@ -19,8 +22,9 @@ export function toMember(server: ZooKeeperServer, status: ServerStatus): Ensembl
 /**
  * Refuses every call while the servers of a URL do not form one ensemble (protocol §11).
  *
- * A server changes its configuration only by restarting, which ends its connections. So a new connection is checked before
- * its first call, and later checks run in the background, where they add no latency to appends.
+ * A server changes its configuration only by restarting, which ends its connections. So a new connection is
+ * checked before its first call, and later checks run in the background, where they add no latency to
+ * appends.
  */
 export class SplitGuard {
   readonly #servers: readonly ZooKeeperServer[];

@@ -9,7 +9,9 @@ import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin
 import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { NewMetaStore, Placement, PlannedMember, PlannedRemains } from './schema.ts';
 
-/** The existing members, the survivor from which the new cluster is created, and the target number of members. */
+/**
+ * The existing members, the survivor from which the new cluster is created, and the target number of members.
+ */
 interface Standing {
   readonly engine: 'etcd' | 'zookeeper' | 'file';
   readonly members: readonly MemberStatus[];
@@ -19,7 +21,8 @@ interface Standing {
 }
 
 /**
- * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other members.
+ * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other
+ * members.
  */
 export function placeMembers(
   { members, serving, chosen, engine, growTo }: Standing,
@@ -105,14 +108,16 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
       engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
     ),
     chosen &&
-      `${chosen.otherKeys} keys of other applications in this ${metaStoreTraits(made.engine).noun} are restored as ${chosen.name} had them. Later writes to these keys through the lost members cannot be recovered.`,
+      `${chosen.otherKeys} keys of other applications in this ` +
+        `${metaStoreTraits(made.engine).noun} are restored as ${chosen.name} had them. ` +
+        'Later writes to these keys through the lost members cannot be recovered.',
   );
 }
 
 /**
- * Returns the members that form a majority and could still serve. They are either unreachable, perhaps only from this
- * machine, or reachable without a leader and able to elect one. A reachable minority proves nothing, because it may be
- * the side that is cut off.
+ * Returns the members that form a majority and could still serve. They are either unreachable, perhaps only
+ * from this machine, or reachable without a leader and able to elect one. A reachable minority proves
+ * nothing, because it may be the side that is cut off.
  */
 export function mayServeElsewhere({ members, start }: Pick<NewMetaStore, 'members' | 'start'>): Voter[] {
   if (start === 'running') return [];
@@ -125,8 +130,8 @@ export function mayServeElsewhere({ members, start }: Pick<NewMetaStore, 'member
 type Voter = Pick<PlannedMember, 'name' | 'state' | 'ended'>;
 
 /**
- * The voting members according to etcd's own member list. The configuration may name more or fewer, and is used only if no member
- * answers, or if its peer URLs are not the ones that etcd knows.
+ * The voting members according to etcd's own member list. The configuration may name more or fewer, and is
+ * used only if no member answers, or if its peer URLs are not the ones that etcd knows.
  */
 function listVoters(members: readonly PlannedMember[]): readonly Voter[] {
   const answering = members.filter(({ peers }) => peers !== undefined);
@@ -144,6 +149,16 @@ function describeLivingMajority(made: NewMetaStore): string | undefined {
   if (living.length === 0) return undefined;
   const names = living.map(({ name }) => name).join(', ');
   if (living.every(({ state }) => state === 'alone'))
-    return `${names} are reachable and form a majority, but have no leader. They may elect one at any moment, in which case nothing is lost. Check whether they can reach each other. Only if they cannot be repaired, stop their processes, and confirm that with --old-metastore-destroyed; --yes is not enough.`;
-  return `${names} are unreachable from this machine, and form a majority. They may still be running and serving other clients, which would continue to use the old registers. Check from another machine, stop or isolate their processes, and then confirm that with --old-metastore-destroyed; --yes is not enough.`;
+    return (
+      `${names} are reachable and form a majority, but have no leader. ` +
+      'They may elect one at any moment, in which case nothing is lost. ' +
+      'Check whether they can reach each other. Only if they cannot be repaired, stop their processes, ' +
+      'and confirm that with --old-metastore-destroyed; --yes is not enough.'
+    );
+  return (
+    `${names} are unreachable from this machine, and form a majority. ` +
+    'They may still be running and serving other clients, which would continue to use the old registers. ' +
+    'Check from another machine, stop or isolate their processes, ' +
+    'and then confirm that with --old-metastore-destroyed; --yes is not enough.'
+  );
 }

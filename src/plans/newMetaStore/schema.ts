@@ -6,8 +6,8 @@ export const plannedMemberSchema = z.strictObject({
   ...memberConfigSchema.shape,
   state: z.enum(['serves', 'alone', 'silent']),
   /**
-   * True if the member belongs to a different cluster than the serving one. It is an old member that came back, and it
-   * is ignored.
+   * True if the member belongs to a different cluster than the serving one. It is an old member that came
+   * back, and it is ignored.
    */
   old: z.boolean(),
   /** Set if the member is unreachable because its process has exited, as seen from this machine. */
@@ -30,8 +30,8 @@ export const survivorShape = {
   engine: z.enum(['etcd', 'zookeeper', 'file']).exactOptional(),
   revision: z.string().exactOptional(),
   /**
-   * The number of keys that belong to other users of the same etcd. They can be recovered only from the chosen
-   * survivor.
+   * The number of keys that belong to other users of the same etcd. They can be recovered only from the
+   * chosen survivor.
    */
   otherKeys: z.number().int().min(0),
   chosen: z.boolean(),
@@ -53,7 +53,9 @@ export type Placement = Frozen<z.infer<z.ZodObject<typeof placementShape>>>;
 
 export type PlannedRemains = Frozen<z.infer<z.ZodObject<typeof survivorShape>>>;
 
-/** How a new MetaStore is created from the remains of the old one. Native and Restate plans share this part. */
+/**
+ * How a new MetaStore is created from the remains of the old one. Native and Restate plans share this part.
+ */
 export interface NewMetaStore extends Placement {
   /** The default is etcd. */
   readonly engine?: 'etcd' | 'zookeeper' | 'file';

@@ -36,17 +36,23 @@ export interface NewEtcdResult<T> {
   readonly moved: readonly StartedMember[];
 }
 
-/** `copy` saves every survivor before any other step runs, so that the later steps can be retried from the copies. */
+/**
+ * `copy` saves every survivor before any other step runs, so that the later steps can be retried from the
+ * copies.
+ */
 export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context: Context) => Promise<T>) {
   const readable = survivors.filter(({ engine }) => engine !== undefined).map(({ name }) => name);
-  const describe = `Copy the surviving data of the old MetaStore (${readable.join(', ')}). The originals are not changed.`;
+  const describe =
+    `Copy the surviving data of the old MetaStore (${readable.join(', ')}). ` +
+    'The originals are not changed.';
   return readable.length > 0 && { name: 'copy survivors', describe, run: copy };
 }
 
 /**
- * The registers are written to a new single-member cluster on loopback. Old members and clients cannot reach it, so a
- * failure at that stage changes nothing. The new cluster then replaces an old member, and the other members are added
- * one at a time. If members are already serving, the registers are written to them directly.
+ * The registers are written to a new single-member cluster on loopback. Old members and clients cannot reach
+ * it, so a failure at that stage changes nothing. The new cluster then replaces an old member, and the other
+ * members are added one at a time. If members are already serving, the registers are written to them
+ * directly.
  */
 export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
   { engine, start, first, additions }: NewMetaStore,
@@ -80,7 +86,9 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
       start !== 'running' &&
         opened.from({
           name: 'open to clients',
-          describe: `Stop any old ${product} on ${first?.name}, move its data aside, and start the new cluster at ${first?.clientUrl}.`,
+          describe:
+            `Stop any old ${product} on ${first?.name}, move its data aside, ` +
+            `and start the new cluster at ${first?.clientUrl}.`,
           run: (context) =>
             context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
         }),
@@ -125,8 +133,8 @@ function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext
 }
 
 /**
- * Throws `E_UNREACHABLE` if an expected member is not serving the new cluster. `strangers` has a warning for each other
- * member that still responds.
+ * Throws `E_UNREACHABLE` if an expected member is not serving the new cluster. `strangers` has a warning for
+ * each other member that still responds.
  */
 export async function membersThatServe(
   admin: Pick<MetaStoreAdmin, 'observe'>,

@@ -4,8 +4,8 @@ import type { Interval } from '../../core/evidence.ts';
 import type { Position } from '../../core/ids.ts';
 
 /**
- * What a part of a picture stands for, with the words that its legend uses. If two parts share a spot, the later mark
- * in this table is drawn, so that a small loss is never hidden by the intact entries around it.
+ * What a part of a picture stands for, with the words that its legend uses. If two parts share a spot, the
+ * later mark in this table is drawn, so that a small loss is never hidden by the intact entries around it.
  */
 export const MARKS = {
   copy: 'copy',
@@ -44,7 +44,9 @@ export interface ChainFacts {
   readonly tail: Position | undefined;
   readonly isWritable: boolean;
   readonly lost: readonly Interval[];
-  /** Positions that only unavailable copies can hold. An interval without an end may hold no entries at all. */
+  /**
+   * Positions that only unavailable copies can hold. An interval without an end may hold no entries at all.
+   */
   readonly possiblyLost: readonly Interval[];
   readonly backup?: { readonly label: string; readonly upTo: Position } | undefined;
 }

@@ -88,7 +88,10 @@ function positionCells(picture: Picture): string[] {
   return cells;
 }
 
-/** Every segment starts with `|`, followed by its number if there is room. `>` means that the log takes appends. */
+/**
+ * Every segment starts with `|`, followed by its number if there is room. `>` means that the log takes
+ * appends.
+ */
 function segmentCells(picture: Picture): string[] {
   const cells = emptyCells(picture, '-');
   const columns = picture.segments.map(({ start }) => columnOf(picture, start));

@@ -26,9 +26,9 @@ interface RunsOptions {
 }
 
 /**
- * Stores one cluster's runs under `<stateDir>/runs/<ulid>/{plan.json, journal.jsonl}`, with the lock next to them.
- * Clusters may share the directory. Runs of another cluster are neither listed nor resumed, because consent given for
- * that cluster does not apply to this one.
+ * Stores one cluster's runs under `<stateDir>/runs/<ulid>/{plan.json, journal.jsonl}`, with the lock next to
+ * them. Clusters may share the directory. Runs of another cluster are neither listed nor resumed, because
+ * consent given for that cluster does not apply to this one.
  */
 export class RunsDirectory implements RunStore {
   readonly #place: RunsOptions;
@@ -60,8 +60,8 @@ export class RunsDirectory implements RunStore {
     return await this.#openRun(runId, async () => {
       const { records, soundBytes } = await this.#read(runId);
       const file = await openJournalFile(this.#journalPath(runId));
-      // Remove a truncated last line. The next write would otherwise leave it as a damaged line in the middle of the
-      // file.
+      // Remove a truncated last line. The next write would otherwise leave it as a damaged line in the middle
+      // of the file.
       await file.truncate(soundBytes);
       await file.append({ type: 'resumed', at: this.#place.clock.now() });
       return { file, earlier: records };
@@ -105,7 +105,11 @@ export class RunsDirectory implements RunStore {
       const journal = decodeJournal(text, runId);
       if (await this.#isOwn(journal.head)) return { ...journal, planJson };
       throw new DrError('E_WRONG_CLUSTER', {
-        message: `Run ${journal.head.runId} belongs to cluster ${journal.head.cluster.name} (${journal.head.cluster.id}), but ${this.#place.config.file} describes ${this.#place.config.cluster.name} (${clusterIdIn(this.#place.config) ?? 'fingerprint unknown'}). Nothing was done.`,
+        message:
+          `Run ${journal.head.runId} belongs to cluster ` +
+          `${journal.head.cluster.name} (${journal.head.cluster.id}), ` +
+          `but ${this.#place.config.file} describes ${this.#place.config.cluster.name} ` +
+          `(${clusterIdIn(this.#place.config) ?? 'fingerprint unknown'}). Nothing was done.`,
         hint: 'Pass the `--config` with which the run was started.',
         context: { runId: journal.head.runId },
       });
@@ -140,7 +144,8 @@ export class RunsDirectory implements RunStore {
     const finish = async (outcome: RunOutcome) => {
       try {
         const end = file.append({ type: 'end', at: this.#place.clock.now(), outcome });
-        // A failed run reports its own error, so ignore a failure here, even if the run failed because of the journal.
+        // A failed run reports its own error, so ignore a failure here, even if the run failed because of the
+        // journal.
         await (outcome === 'done' ? end : end.catch(() => undefined));
       } finally {
         await file.close();
@@ -164,8 +169,8 @@ export function playbooksDir(stateDir: string): string {
 }
 
 /**
- * Records that the running command gives its cluster a new id. That run, and the playbook that started it, then belong
- * to the new cluster too. Other runs of the old cluster do not.
+ * Records that the running command gives its cluster a new id. That run, and the playbook that started it,
+ * then belong to the new cluster too. Other runs of the old cluster do not.
  */
 export async function handOverRuns(
   stateDir: string,
@@ -183,7 +188,8 @@ export async function handOverRuns(
 }
 
 /**
- * Returns an empty string if the file exceeds the maximum string length, so that the run's journal can still be read.
+ * Returns an empty string if the file exceeds the maximum string length, so that the run's journal can still
+ * be read.
  */
 async function readText(file: string): Promise<string> {
   return await readFile(file, 'utf8').catch((error: unknown) => {
@@ -192,7 +198,9 @@ async function readText(file: string): Promise<string> {
   });
 }
 
-/** The operator who is responsible for the run. A user who has no name on this system is identified by uid. */
+/**
+ * The operator who is responsible for the run. A user who has no name on this system is identified by uid.
+ */
 function operatorName(): string {
   try {
     return `${userInfo().username}@${hostname()}`;
@@ -204,8 +212,9 @@ function operatorName(): string {
 type JournalFile = Awaited<ReturnType<typeof openJournalFile>>;
 
 /**
- * Appends whole lines, and acknowledges records only once their line is durable. Records that arrive during a flush
- * share the next line, so a thousand logs that are restored concurrently do not each wait for a thousand flushes.
+ * Appends whole lines, and acknowledges records only once their line is durable. Records that arrive during a
+ * flush share the next line, so a thousand logs that are restored concurrently do not each wait for a
+ * thousand flushes.
  */
 async function openJournalFile(path: string) {
   const file = await orDiskError(path, () => open(path, 'a', 0o600));

@@ -4,8 +4,8 @@ import { flattenSteps, type Steps } from '../steps.ts';
 import type { Journal, StepReport } from './journal.ts';
 
 /**
- * The code that throws an error knows only its own call, and is often shared between planning and applying. Only the
- * journal knows what the run did before, so it has the last word on whether anything was changed.
+ * The code that throws an error knows only its own call, and is often shared between planning and applying.
+ * Only the journal knows what the run did before, so it has the last word on whether anything was changed.
  */
 
 interface FailedRun {
@@ -16,8 +16,8 @@ interface FailedRun {
 }
 
 /**
- * Returns the outcome of a run that threw, and the error to report. A run is `refused` if its plan was out of date
- * before any step completed. Such a plan will not become valid again, so there is nothing to resume.
+ * Returns the outcome of a run that threw, and the error to report. A run is `refused` if its plan was out of
+ * date before any step completed. Such a plan will not become valid again, so there is nothing to resume.
  */
 export function explainFailure(
   error: unknown,
@@ -37,7 +37,10 @@ export function explainFailure(
   };
 }
 
-/** The journal's steps that have changed something, or may have. A step that the list does not know counts as one. */
+/**
+ * The journal's steps that have changed something, or may have. A step that the list does not know counts as
+ * one.
+ */
 export function listChanges(steps: Steps<never>, journaled: readonly StepReport[]): StepReport[] {
   const readOnly = new Set(flattenSteps(steps).flatMap(({ name, isReadOnly }) => (isReadOnly ? name : [])));
   return journaled.filter(({ step }) => !readOnly.has(step));

@@ -23,7 +23,8 @@ const runHeadSchema = z.strictObject({
 export type RunHead = z.infer<typeof runHeadSchema>;
 
 /**
- * A step's `begin` record is written before the step does anything, and its `done` record once its effects are durable.
+ * A step's `begin` record is written before the step does anything, and its `done` record once its effects
+ * are durable.
  */
 const journalRecordSchema = z.discriminatedUnion('type', [
   runHeadSchema,
@@ -45,7 +46,10 @@ const journalRecordSchema = z.discriminatedUnion('type', [
 ]);
 export type JournalRecord = z.infer<typeof journalRecordSchema>;
 
-/** Each line of `journal.jsonl` is one flush. It holds one record, or several from steps that run concurrently. */
+/**
+ * Each line of `journal.jsonl` is one flush. It holds one record, or several from steps that run
+ * concurrently.
+ */
 export const journalLineSchema = z.union([
   journalRecordSchema.transform((record) => [record]),
   z.strictObject({ records: z.array(journalRecordSchema) }).transform(({ records }) => records),
@@ -79,8 +83,8 @@ export type RunSummary = Readonly<z.infer<typeof runSummarySchema>>;
 export type RunOutcome = Extract<JournalRecord, { type: 'end' }>['outcome'];
 
 /**
- * The destination of a journal's records. `append` resolves once the record is durable, and records keep their call
- * order.
+ * The destination of a journal's records. `append` resolves once the record is durable, and records keep
+ * their call order.
  */
 export interface JournalSink {
   append(record: JournalRecord): Promise<void>;
@@ -89,13 +93,15 @@ export interface JournalSink {
 /**
  * The journal of one run, as an operation's `apply` sees it.
  *
- * Each step is recorded before it starts and after it completes. When a killed run is resumed, a completed step is not
- * repeated, and its stored result is returned. A step that was only started is repeated, so every step must be
- * idempotent.
+ * Each step is recorded before it starts and after it completes. When a killed run is resumed, a completed
+ * step is not repeated, and its stored result is returned. A step that was only started is repeated, so every
+ * step must be idempotent.
  */
 export interface Journal {
   readonly runId: string;
-  /** The result is stored as JSON, with positions as decimal strings. `decode` restores the value on resume. */
+  /**
+   * The result is stored as JSON, with positions as decimal strings. `decode` restores the value on resume.
+   */
   step<T>(name: string, run: () => Promise<T>, decode: (stored: unknown) => T): Promise<T>;
   /** The steps so far, in the order in which they were first begun. */
   report(): readonly StepReport[];
@@ -145,7 +151,9 @@ export function createJournal({ runId, sink, clock, earlier = [] }: JournalDeps)
       return decode?.(before.result) as T;
     } catch (cause) {
       throw new DrError('E_BAD_JOURNAL', {
-        message: `The journal of run ${runId} holds an unreadable result for step "${step}". That step was completed; nothing further was done.`,
+        message:
+          `The journal of run ${runId} holds an unreadable result for step "${step}". ` +
+          'That step was completed; nothing further was done.',
         context: { runId, step },
         cause,
       });
@@ -163,8 +171,8 @@ export function memoryJournal(deps: Omit<JournalDeps, 'sink'>): {
   const records: JournalRecord[] = [...(deps.earlier ?? [])];
   const sink: JournalSink = {
     append: async (record) => {
-      // Round-trip through JSON, so that a result that would not survive a real journal does not survive this one
-      // either.
+      // Round-trip through JSON, so that a result that would not survive a real journal does not survive this
+      // one either.
       records.push(JSON.parse(toJson(record)) as JournalRecord);
     },
   };

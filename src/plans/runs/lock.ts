@@ -6,15 +6,17 @@ import { createFile, errorCode } from '../../system/files.ts';
 import { identifySelf, isAlive, type ProcessIdentity } from '../../system/processes.ts';
 
 /**
- * The lock consists of numbered files. The highest-numbered file names the holder, or says that the lock is free.
+ * The lock consists of numbered files. The highest-numbered file names the holder, or says that the lock is
+ * free.
  *
  *   1. Read the highest number n. If a live process holds it, refuse.
  *   2. Create n+1 exclusively. Of several processes that saw n, one succeeds and the others start again.
  *   3. Check again. If a higher number exists, n was stale, so withdraw and start again.
- *   4. Only then remove the lower numbers. The highest is never removed, so a crash leaves at worst a dead holder.
+ *   4. Only then remove the lower numbers. The highest is never removed, so a crash leaves at worst a dead
+ *      holder.
  *
- * A single file that is deleted on release would not work: two processes that find a dead holder could each delete the
- * other's lock.
+ * A single file that is deleted on release would not work: two processes that find a dead holder could each
+ * delete the other's lock.
  */
 interface Holder {
   readonly runId: string;
@@ -29,7 +31,9 @@ export async function acquireLock(directory: string, runId: string): Promise<{ r
     const held = await livingHolder(directory, top);
     if (held !== undefined)
       throw new DrError('E_LOCKED', {
-        message: `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is applying changes to this cluster. Nothing was done.`,
+        message:
+          `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is ` +
+          'applying changes to this cluster. Nothing was done.',
         hint: `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.`,
         context: { runId: held.runId, pid: held.process.pid, host: held.process.host },
       });

@@ -20,8 +20,8 @@ export interface OpenRun {
 }
 
 /**
- * The runs of one cluster on this machine. Only one run may apply changes at a time: `open` and `resume` take the lock,
- * and throw `E_LOCKED` if a live process holds it. A dead process's lock is taken over.
+ * The runs of one cluster on this machine. Only one run may apply changes at a time: `open` and `resume` take
+ * the lock, and throw `E_LOCKED` if a live process holds it. A dead process's lock is taken over.
  */
 export interface RunStore {
   /** Durably stores the plan and then the journal's head, before anything is applied. */
@@ -40,7 +40,9 @@ export interface RunStore {
   }>;
 }
 
-/** Matches the suffix of a line, `,"crc":"0123abcd"}`. The CRC-32C covers the line's JSON without that field. */
+/**
+ * Matches the suffix of a line, `,"crc":"0123abcd"}`. The CRC-32C covers the line's JSON without that field.
+ */
 const CLOSING = /^(.*),"crc":"([0-9a-f]{8})"\}$/s;
 
 export function encodeLine(records: readonly JournalRecord[]): string {
@@ -53,9 +55,9 @@ function checksum(text: string): string {
 }
 
 /**
- * Decodes a journal. The last line may be truncated if the process died while writing it. That is safe to ignore,
- * because the step that it describes either never started or will be repeated. A damaged line in the middle means that
- * the file was modified, so the journal is refused.
+ * Decodes a journal. The last line may be truncated if the process died while writing it. That is safe to
+ * ignore, because the step that it describes either never started or will be repeated. A damaged line in the
+ * middle means that the file was modified, so the journal is refused.
  */
 export function decodeJournal(
   text: string,
@@ -67,8 +69,8 @@ export function decodeJournal(
   let soundBytes = 0;
   for (const [index, line] of lines.entries()) {
     const flushed = decodeLine(line, runId);
-    // A power failure can leave a last line that has its newline but is damaged, because blocks are not written in
-    // order.
+    // A power failure can leave a last line that has its newline but is damaged, because blocks are not
+    // written in order.
     if (flushed === undefined && index === lines.length - 1 && tail === '') break;
     if (flushed === undefined) throw badJournal(runId, `line ${index + 1} is damaged`);
     records.push(...flushed);
@@ -88,8 +90,8 @@ function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
   if (checksum(text) !== crc) return undefined;
   const decoded = decodeJson(journalLineSchema, text);
   if (decoded.ok) return decoded.value;
-  // The line is intact, so it must not be treated as a torn write. A resumed run would remove a torn line from the
-  // journal.
+  // The line is intact, so it must not be treated as a torn write. A resumed run would remove a torn line
+  // from the journal.
   throw refusal('E_UNKNOWN_VERSION', {
     message: `The journal of run ${runId} was written by a newer version of vlog-dr.`,
     context: { runId },
@@ -98,7 +100,9 @@ function decodeLine(line: string, runId: string): JournalRecord[] | undefined {
 
 function badJournal(runId: string, what: string): DrError {
   return new DrError('E_BAD_JOURNAL', {
-    message: `The journal of run ${runId} cannot be trusted: ${what}. The changes that the run already made to the cluster remain in effect; nothing further was done.`,
+    message:
+      `The journal of run ${runId} cannot be trusted: ${what}. ` +
+      'The changes that the run already made to the cluster remain in effect; nothing further was done.',
     context: { runId },
   });
 }

@@ -70,8 +70,8 @@ export async function planForLogs<P extends LogPlan>(
 }
 
 /**
- * Plans each log. A log that is refused, for example because it is forked, does not block the others. If all are
- * refused, the first error is thrown.
+ * Plans each log. A log that is refused, for example because it is forked, does not block the others. If all
+ * are refused, the first error is thrown.
  */
 export async function planEach<P extends LogPlan>(
   logs: readonly LogId[],
@@ -97,8 +97,8 @@ export async function planEach<P extends LogPlan>(
 }
 
 /**
- * Wraps a server so that it is asked for its status only once while many logs are planned. An unreachable server
- * then costs only one timeout, and no server is flooded until it looks unreachable.
+ * Wraps a server so that it is asked for its status only once while many logs are planned. An unreachable
+ * server then costs only one timeout, and no server is flooded until it looks unreachable.
  */
 function askedOnce(server: LogServer): LogServer {
   let asked: Promise<ServerStatus> | undefined;
@@ -107,8 +107,8 @@ function askedOnce(server: LogServer): LogServer {
 }
 
 /**
- * The logs that `--all` selects: every log for which `assess` recommends this command and, if servers or a policy were
- * requested, every log that does not match the request yet.
+ * The logs that `--all` selects: every log for which `assess` recommends this command and, if servers or a
+ * policy were requested, every log that does not match the request yet.
  */
 export async function logsThatNeed(
   cluster: Cluster,
@@ -131,9 +131,9 @@ export async function logsThatNeed(
 const APPLIED_AT_ONCE = 8;
 
 /**
- * Applies each log's plan. Each log has its own steps in the journal, so a resumed run continues with the unfinished
- * ones. If another client has reconfigured a log in the meantime, only that log's plan fails, and the log itself is
- * healthy.
+ * Applies each log's plan. Each log has its own steps in the journal, so a resumed run continues with the
+ * unfinished ones. If another client has reconfigured a log in the meantime, only that log's plan fails, and
+ * the log itself is healthy.
  */
 export async function applySeveral<P extends LogPlan>(
   verb: LogVerb<P>,

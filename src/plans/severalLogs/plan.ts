@@ -38,8 +38,9 @@ type SeveralLogsInput<P extends LogPlan> = Pick<SeveralLogsPlan<P>, 'cluster' | 
   Partial<Pick<SeveralLogsPlan, 'unplanned'>>;
 
 /**
- * Combines the plans of several logs. A log that cannot be handled now is left unchanged and does not block the others.
- * The same holds for a log that lacks a consent, and the plan names that consent. This function is pure.
+ * Combines the plans of several logs. A log that cannot be handled now is left unchanged and does not block
+ * the others. The same holds for a log that lacks a consent, and the plan names that consent. This function
+ * is pure.
  */
 export function planSeveral<P extends LogPlan>(input: SeveralLogsInput<P>): SeveralLogsPlan<P> {
   const { cluster, command, logs, unplanned = [] } = input;

@@ -25,7 +25,10 @@ import { type Attempt, readChunks, streamUpload } from './progress.ts';
 /** `Requester` does the retrying, because it must know whether an earlier attempt may have succeeded. */
 const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
 
-/** Opens `az://container/prefix` without contacting the server. The account and credentials come from the environment. */
+/**
+ * Opens `az://container/prefix` without contacting the server. The account and credentials come from the
+ * environment.
+ */
 export async function openAzureRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('az', url);
   const { service, authenticate = async () => {} } = await connect(address.url, options);
@@ -52,7 +55,8 @@ async function connect(
   const endpoint = configuredEndpoint ?? (namedAccount && `https://${namedAccount}.blob.core.windows.net`);
   if (!endpoint || !URL.canParse(endpoint))
     throw refuse(
-      `the storage account is unknown. Set \`endpoint\` or ${credentials?.envPrefix ?? ''}AZURE_STORAGE_ACCOUNT_NAME`,
+      'the storage account is unknown. ' +
+        `Set \`endpoint\` or ${credentials?.envPrefix ?? ''}AZURE_STORAGE_ACCOUNT_NAME`,
     );
 
   const key =
@@ -86,7 +90,9 @@ async function connect(
   };
 }
 
-/** Azure has the account in the host name, and its emulator has it in the path. A custom domain has neither. */
+/**
+ * Azure has the account in the host name, and its emulator has it in the path. A custom domain has neither.
+ */
 function findAccount(endpoint: string): string | undefined {
   const { hostname, pathname } = new URL(endpoint);
   return pathname.split('/')[1] || /^([a-z0-9]+)\.(?:[^.]+\.)?blob\./.exec(hostname)?.[1];
@@ -171,7 +177,8 @@ class AzureClient implements BucketClient {
     const account = await this.#container.getAccountInfo({ abortSignal: signal }).catch(() => undefined);
     return account?.isHierarchicalNamespaceEnabled === true
       ? [
-          'The storage account has a hierarchical namespace, so it lists directories and uses a different order. Use an account without one.',
+          'The storage account has a hierarchical namespace, ' +
+            'so it lists directories and uses a different order. Use an account without one.',
         ]
       : [];
   }

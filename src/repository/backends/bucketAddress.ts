@@ -15,14 +15,20 @@ const BUCKET_NAMES = {
   az: /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/,
 } as const;
 
-/** Throws `E_CONFIG`. A URL with more than a bucket and a prefix is rejected and not printed: it may hold a secret. */
+/**
+ * Throws `E_CONFIG`. A URL with more than a bucket and a prefix is rejected and not printed: it may hold a
+ * secret.
+ */
 export function parseBucketAddress(scheme: keyof typeof BUCKET_NAMES, text: string): BucketAddress {
   const [, given, bucket = '', rest = ''] = /^(\w+):\/\/([^/]+)(?:\/([A-Za-z0-9._/-]*))?$/.exec(text) ?? [];
   const path = rest.replace(/\/+$/, '');
   const isValidPath = path === '' || path.split('/').every((part) => !/^\.*$/.test(part));
   if (given?.toLowerCase() !== scheme || !BUCKET_NAMES[scheme].test(bucket) || !isValidPath)
     throw new DrError('E_CONFIG', {
-      message: `The repository address must have the form ${scheme}://${scheme === 'az' ? 'container' : 'bucket'}/prefix, without credentials. The prefix may contain letters, digits, dots, dashes and underscores.`,
+      message:
+        'The repository address must have the form ' +
+        `${scheme}://${scheme === 'az' ? 'container' : 'bucket'}/prefix, without credentials. ` +
+        'The prefix may contain letters, digits, dots, dashes and underscores.',
       hint: 'Set the endpoint, region and path style separately. Credentials come from the environment.',
     });
   return {

@@ -10,7 +10,9 @@ export interface StoreFailure {
   readonly status: number | undefined;
   /** Node's error codes, such as `ECONNREFUSED`. */
   readonly codes: readonly string[];
-  /** Whether the SDK has corrected the cause, such as the offset of its clock, so that a retry may succeed. */
+  /**
+   * Whether the SDK has corrected the cause, such as the offset of its clock, so that a retry may succeed.
+   */
   readonly isCorrected?: boolean;
 }
 
@@ -43,7 +45,8 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     failure: 'unavailable',
     isTransient: false,
     advice:
-      'The object is in an archive storage class. Restore it there, and exclude the repository from the lifecycle rule that archived it',
+      'The object is in an archive storage class. ' +
+      'Restore it there, and exclude the repository from the lifecycle rule that archived it',
   },
   {
     pattern: /^RequestTimeTooSkewed\b/,
@@ -59,7 +62,8 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     pattern: /^NotImplemented\b/,
     failure: 'denied',
     advice:
-      'The server lacks a feature that this request needs: conditional writes, checksums, encryption or Object Lock',
+      'The server lacks a feature that this request needs: conditional writes, ' +
+      'checksums, encryption or Object Lock',
   },
   {
     pattern: /^KMS\./,
@@ -80,8 +84,8 @@ export const CORRECT_IT = 'Correct this, and then run `vlog-dr doctor`.';
 const NO_CREDENTIALS = /Credential|TokenProvider|SSO/i;
 
 /**
- * Converts a failure to a `PortError`. If `writes` is set, a lost response means that the outcome is unknown. The
- * message quotes nothing from the request, which may hold secrets.
+ * Converts a failure to a `PortError`. If `writes` is set, a lost response means that the outcome is unknown.
+ * The message quotes nothing from the request, which may hold secrets.
  */
 export function toPortError(
   subject: string,

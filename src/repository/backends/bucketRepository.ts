@@ -21,7 +21,10 @@ export interface BucketOptions extends Timeouts {
   readonly credentials?: StoreCredentials;
 }
 
-/** An upload in parts. A service that needs temporary objects for it gives them names that start with `temporary`. */
+/**
+ * An upload in parts. A service that needs temporary objects for it gives them names that start with
+ * `temporary`.
+ */
 export interface Upload {
   readonly name: string;
   readonly id: string;
@@ -48,8 +51,8 @@ export interface Page {
 }
 
 /**
- * The requests of one service. Each method tries once, and throws the SDK's own errors. A missing object is a normal
- * result, but a missing bucket is an error.
+ * The requests of one service. Each method tries once, and throws the SDK's own errors. A missing object is a
+ * normal result, but a missing bucket is an error.
  */
 export interface BucketClient extends Service {
   create(name: string, bytes: Buffer, attempt: Attempt, digest?: string): Promise<'created' | 'exists'>;

@@ -1,6 +1,9 @@
 import { PortError } from '../../core/errors.ts';
 
-/** Selects credentials other than the default ones of the process, so that two stores can use different accounts. */
+/**
+ * Selects credentials other than the default ones of the process, so that two stores can use different
+ * accounts.
+ */
 export interface StoreCredentials {
   /** The usual environment variables are read with this prefix, and the ones without it are ignored. */
   readonly envPrefix?: string;
@@ -10,7 +13,10 @@ export interface StoreCredentials {
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Returns the environment as one store sees it: with a prefix, only the variables that have it, without that prefix. */
+/**
+ * Returns the environment as one store sees it: with a prefix, only the variables that have it, without that
+ * prefix.
+ */
 export function selectEnvironment({ envPrefix = '' }: StoreCredentials = {}): Environment {
   const own = Object.entries(process.env).filter(([name]) => name.startsWith(envPrefix));
   return Object.fromEntries(own.map(([name, value]) => [name.slice(envPrefix.length), value]));
@@ -20,6 +26,8 @@ export function selectEnvironment({ envPrefix = '' }: StoreCredentials = {}): En
 export function missingCredentials(url: string, envPrefix: string, names: readonly string[]): PortError {
   return new PortError('denied', {
     subject: `open ${url}`,
-    message: `\`credentials.envPrefix\` is set, so this store needs ${names.map((name) => envPrefix + name).join(' and ')} in the environment`,
+    message:
+      '`credentials.envPrefix` is set, ' +
+      `so this store needs ${names.map((name) => envPrefix + name).join(' and ')} in the environment`,
   });
 }

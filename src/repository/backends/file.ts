@@ -23,13 +23,14 @@ import {
 } from '../repository.ts';
 
 /**
- * The directory in which files are written before they get their names. It is on the same file system, and is never
- * listed.
+ * The directory in which files are written before they get their names. It is on the same file system, and is
+ * never listed.
  */
 const TEMPORARY = '.tmp';
 
 /**
- * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name exists.
+ * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
+ * exists.
  */
 class FileRepository implements Repository {
   readonly url: string;
@@ -77,8 +78,8 @@ class FileRepository implements Repository {
 
   async *list(prefix: string): AsyncIterable<string> {
     await this.#assertExists(`list ${prefix}`);
-    // Start at the prefix's last directory. Descending from the root would read the names of all logs once for each
-    // log.
+    // Start at the prefix's last directory. Descending from the root would read the names of all logs once
+    // for each log.
     yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix);
   }
 
@@ -116,7 +117,8 @@ class FileRepository implements Repository {
   }
 
   /**
-   * Yields keys in ascending order, one directory at a time, so only the directories along one path are held in memory.
+   * Yields keys in ascending order, one directory at a time, so only the directories along one path are held
+   * in memory.
    */
   async *#below(parent: string, prefix: string): AsyncIterable<string> {
     for (const name of await this.#names(parent)) {
@@ -141,7 +143,8 @@ class FileRepository implements Repository {
   }
 
   /**
-   * Refuses symbolic links, so that someone who can add names to the repository cannot redirect our writes elsewhere.
+   * Refuses symbolic links, so that someone who can add names to the repository cannot redirect our writes
+   * elsewhere.
    */
   async #assertWithin(directory: string): Promise<void> {
     const [root, location] = await Promise.all([realpath(this.#dir), realpath(directory)]);
@@ -151,8 +154,8 @@ class FileRepository implements Repository {
   }
 
   /**
-   * A removed disk must not look like an empty repository. Even an empty repository contains its directory for
-   * temporary files.
+   * A removed disk must not look like an empty repository. Even an empty repository contains its directory
+   * for temporary files.
    */
   async #assertExists(subject: string): Promise<void> {
     if (await holdsSomething(this.#dir)) return;
@@ -161,8 +164,8 @@ class FileRepository implements Repository {
 }
 
 /**
- * Opens `file:///dir`, and creates it unless `create` is false. In that case a missing directory is not an error yet.
- * Each call fails with `unavailable` instead, so that a lost repository does not block a recovery.
+ * Opens `file:///dir`, and creates it unless `create` is false. In that case a missing directory is not an
+ * error yet. Each call fails with `unavailable` instead, so that a lost repository does not block a recovery.
  */
 export async function openFileRepository(
   url: string,
@@ -192,8 +195,9 @@ async function holdsSomething(dir: string): Promise<boolean> {
 }
 
 /**
- * Whether a file repository was never created at this address. An unmounted disk does not count, because its directory
- * exists and is empty. For other kinds of repository this is false, because their own responses show it.
+ * Whether a file repository was never created at this address. An unmounted disk does not count, because its
+ * directory exists and is empty. For other kinds of repository this is false, because their own responses
+ * show it.
  */
 export async function isNotMade(url: string): Promise<boolean> {
   if (!/^file:/i.test(url)) return false;

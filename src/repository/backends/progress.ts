@@ -51,13 +51,16 @@ export async function readChunks(body: AsyncIterable<unknown>, { progress }: Att
 export const SLICE_BYTES: number = 128 * 1024;
 
 /**
- * The operating system and proxies accept this much of an upload before the server has received any of it, and give no
- * sign of progress while they pass it on. They get one more timeout for each `BYTES_PER_TIMEOUT` that they may hold.
+ * The operating system and proxies accept this much of an upload before the server has received any of it,
+ * and give no sign of progress while they pass it on. They get one more timeout for each `BYTES_PER_TIMEOUT`
+ * that they may hold.
  */
 const BUFFERED_BYTES = 8 * 1024 * 1024;
 const BYTES_PER_TIMEOUT = 2 * 1024 * 1024;
 
-/** Returns an upload as a stream that restarts the timeout whenever the connection has accepted another slice. */
+/**
+ * Returns an upload as a stream that restarts the timeout whenever the connection has accepted another slice.
+ */
 export function streamUpload(pieces: readonly Buffer[], { progress, timeoutMs }: Attempt): Readable {
   function* slices(): Iterable<Buffer> {
     let sent = 0;

@@ -34,7 +34,9 @@ const ATTEMPTS = 3;
 /** After the first request to a server has timed out, further requests fail immediately for this long. */
 const SILENCE_MS = 30_000;
 
-/** Sends requests to an object store with timeouts and retries, and converts their failures to `PortError`. */
+/**
+ * Sends requests to an object store with timeouts and retries, and converts their failures to `PortError`.
+ */
 export class Requester {
   readonly #service: Service;
   readonly #requestTimeoutMs: number;
@@ -102,8 +104,8 @@ export class Requester {
   }
 
   /**
-   * Runs before each request until the server has responded once. A server that accepts connections and never responds
-   * would otherwise cost one timeout for each of the many requests of a command.
+   * Runs before each request until the server has responded once. A server that accepts connections and never
+   * responds would otherwise cost one timeout for each of the many requests of a command.
    */
   async #prepare(subject: string): Promise<void> {
     if (systemClock.now() < this.#silentUntil) {

@@ -2,7 +2,9 @@ import { DrError } from '../../core/errors.ts';
 import type { Repository } from '../repository.ts';
 import type { S3Options } from './s3/bucket.ts';
 
-/** The address of a repository, and the settings that its backend may need. Each backend ignores the others. */
+/**
+ * The address of a repository, and the settings that its backend may need. Each backend ignores the others.
+ */
 export interface BackendOptions extends S3Options {
   readonly url: string;
   /** Whether to create the directory of a `file://` repository. Buckets are never created. */
@@ -50,8 +52,8 @@ export function repositoryScheme(url: string): Scheme | undefined {
 }
 
 /**
- * Opens the storage at an address, without signing or encryption. It serves both the backup repository and Restate's
- * snapshot destination. Throws `E_CONFIG` if the address is invalid.
+ * Opens the storage at an address, without signing or encryption. It serves both the backup repository and
+ * Restate's snapshot destination. Throws `E_CONFIG` if the address is invalid.
  */
 export async function openBackend(options: BackendOptions): Promise<Repository> {
   const scheme = repositoryScheme(options.url);

@@ -46,7 +46,9 @@ const READERS: readonly (readonly [key: RegExp, read: Read])[] = [
   ],
 ];
 
-/** Downloads an object and returns the reason why it is damaged. A missing object or a later format has none. */
+/**
+ * Downloads an object and returns the reason why it is damaged. A missing object or a later format has none.
+ */
 export async function findDamage(repository: Repository, key: string): Promise<string | undefined> {
   for (const [pattern, read] of READERS) {
     const match = pattern.exec(key);

@@ -26,7 +26,9 @@ export interface Promised extends Span {
 
 export interface BrokenManifest extends Promised {
   readonly problems: readonly ObjectProblem[];
-  /** The objects that the manifest names and the repository lacks. Absent if the manifest itself is unusable. */
+  /**
+   * The objects that the manifest names and the repository lacks. Absent if the manifest itself is unusable.
+   */
   readonly missing?: readonly DataObject[];
 }
 
@@ -40,7 +42,9 @@ export function listPromised({ logs }: NativePoint): Promised[] {
   );
 }
 
-/** Lists the segments of a log that have a manifest, and whose untrimmed entries are still covered by objects. */
+/**
+ * Lists the segments of a log that have a manifest, and whose untrimmed entries are still covered by objects.
+ */
 export async function listStoredSegments(
   archive: LogArchive,
   { logId, trimPoint }: Chain,
@@ -56,9 +60,9 @@ export async function listStoredSegments(
 }
 
 /**
- * Checks the backed-up entries of a native cluster with one listing. The names of the objects show whether a range of
- * positions is covered. Whether it is covered by the very objects that a manifest names is checked for the manifests
- * that have been read, and each listing allows some more to be read.
+ * Checks the backed-up entries of a native cluster with one listing. The names of the objects show whether a
+ * range of positions is covered. Whether it is covered by the very objects that a manifest names is checked
+ * for the manifests that have been read, and each listing allows some more to be read.
  */
 export class DataCheck {
   readonly #repository: Repository;

@@ -20,8 +20,8 @@ export function describeProblem({ key, state, problem }: ObjectProblem): string 
 const PARALLEL_REQUESTS = 8;
 
 /**
- * The objects whose content a follower has found to be damaged. A listing shows that an object is missing, but not that
- * it is damaged, so this knowledge is stored in the repository for the commands that only list.
+ * The objects whose content a follower has found to be damaged. A listing shows that an object is missing,
+ * but not that it is damaged, so this knowledge is stored in the repository for the commands that only list.
  */
 export class KnownDamage {
   /** The repository, as if the damaged objects did not exist. */
@@ -48,7 +48,10 @@ export class KnownDamage {
     return [...this.#objects.values()].map(({ key, problem }) => ({ key, state: 'damaged', problem }));
   }
 
-  /** Reads the stored report unless there are unsaved changes, and forgets objects that were replaced or deleted. */
+  /**
+   * Reads the stored report unless there are unsaved changes, and forgets objects that were replaced or
+   * deleted.
+   */
   async load(cluster: CheckedCluster): Promise<void> {
     if (this.#isSaved) {
       const stored = (await openDamageReports(this.#repository, cluster).newest()) ?? [];
@@ -78,7 +81,10 @@ export class KnownDamage {
   }
 }
 
-/** Returns the repository for a new backup, which must write the damaged objects again instead of reusing them. */
+/**
+ * Returns the repository for a new backup, which must write the damaged objects again instead of reusing
+ * them.
+ */
 export async function withoutKnownDamage(
   repository: Repository,
   cluster: CheckedCluster | undefined,
@@ -92,9 +98,10 @@ interface HiddenKeys {
 }
 
 /**
- * Wraps a repository so that some objects appear not to exist, and creating one of them overwrites it. A caller may
- * therefore create only objects whose content is determined by their key, or that it has read from that key before.
- * The object is overwritten instead of deleted, so that its key is never free for another writer.
+ * Wraps a repository so that some objects appear not to exist, and creating one of them overwrites it. A
+ * caller may therefore create only objects whose content is determined by their key, or that it has read from
+ * that key before. The object is overwritten instead of deleted, so that its key is never free for another
+ * writer.
  */
 export function hideObjects(repository: Repository, hidden: HiddenKeys): Repository {
   return withMethods(repository, {

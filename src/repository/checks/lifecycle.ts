@@ -14,8 +14,9 @@ const OWN_NAMES = [
 ];
 
 /**
- * Returns the bucket's rules that apply to objects of the repository, or `undefined` if its service does not reveal
- * them. No age is safe, because new backups keep using old objects. Throws `PortError` if the rules cannot be read.
+ * Returns the bucket's rules that apply to objects of the repository, or `undefined` if its service does not
+ * reveal them. No age is safe, because new backups keep using old objects. Throws `PortError` if the rules
+ * cannot be read.
  */
 export async function findHarmfulRules(options: BackendOptions): Promise<LifecycleRule[] | undefined> {
   const scheme = repositoryScheme(options.url);

@@ -4,8 +4,9 @@ import { DataCheck, listPromised } from './dataCheck.ts';
 import type { KnownDamage, ObjectProblem } from './knownDamage.ts';
 
 /**
- * Returns the objects of a restore point that are missing or known to be damaged. It lists the data without reading it.
- * Returns `undefined` if the point's data is not in the repository, but on the volumes of Restate's nodes.
+ * Returns the objects of a restore point that are missing or known to be damaged. It lists the data without
+ * reading it. Returns `undefined` if the point's data is not in the repository, but on the volumes of
+ * Restate's nodes.
  */
 export async function checkPoint(damage: KnownDamage, ref: PointRef): Promise<ObjectProblem[] | undefined> {
   const known = new Map(damage.problems.map((problem) => [problem.key, problem]));

@@ -8,9 +8,9 @@ import {
 import { compactChain, restoreParts } from '../native/snapshots/writeParts.ts';
 
 /**
- * Writes the missing objects of a snapshot again: its parts, the opening of its generation, and the document. The
- * caller must have read the snapshot from this repository, or written it there. The document keeps its digest, so the
- * link from the next snapshot holds.
+ * Writes the missing objects of a snapshot again: its parts, the opening of its generation, and the document.
+ * The caller must have read the snapshot from this repository, or written it there. The document keeps its
+ * digest, so the link from the next snapshot holds.
  */
 export async function rewriteSnapshot(writer: SnapshotWriter, snapshot: SnapshotDocument): Promise<void> {
   const { repository, clusterId } = writer;

@@ -17,8 +17,9 @@ const registerSetSchema = z.strictObject({
   engine: z.literal('restate'),
   cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
   /**
-   * `store`: a consistent read of the MetaStore. `caches`: read from the nodes' caches while the store is down. Such a
-   * set has the newest version of each register that any node has, and lacks the registers that no node caches.
+   * `store`: a consistent read of the MetaStore. `caches`: read from the nodes' caches while the store is
+   * down. Such a set has the newest version of each register that any node has, and lacks the registers that
+   * no node caches.
    */
   source: z.enum(['store', 'caches']),
   /** Covers names, versions and bytes, so equal sets have equal digests whenever they were taken. */

@@ -12,7 +12,8 @@ export interface SetOwner {
 }
 
 /**
- * One backup of all registers. `setDigest` is a prefix of the digest, so backups can be compared without being read.
+ * One backup of all registers. `setDigest` is a prefix of the digest, so backups can be compared without
+ * being read.
  */
 interface SetRef {
   readonly key: string;
@@ -29,8 +30,8 @@ const DIGEST_DIGITS = 32;
 const TIME_DIGITS = 16;
 
 /**
- * The backups of the register sets of non-native clusters: one immutable object for each set that was observed. Keys
- * sort by the time of the backup. Reads check every digest.
+ * The backups of the register sets of non-native clusters: one immutable object for each set that was
+ * observed. Keys sort by the time of the backup. Reads check every digest.
  */
 export class SetBackups {
   readonly repository: Repository;
@@ -43,7 +44,10 @@ export class SetBackups {
     this.#writtenBy = deps.writtenBy;
   }
 
-  /** The backup is durable when this resolves. `there` means that the newest backup already holds exactly this set. */
+  /**
+   * The backup is durable when this resolves. `there` means that the newest backup already holds exactly this
+   * set.
+   */
   async write(
     owner: SetOwner,
     set: RegisterSet,
@@ -52,9 +56,12 @@ export class SetBackups {
     const setDigest = registerSetDigest(set).slice(0, DIGEST_DIGITS);
     const newest = (await this.list(owner.fingerprint)).at(-1);
     if (newest?.setDigest === setDigest && newest.source === source) return { outcome: 'there', ref: newest };
-    // Keys must sort in the order of writing, so use a time after the newest backup even if the clock is behind.
+    // Keys must sort in the order of writing, so use a time after the newest backup even if the clock is
+    // behind.
     const takenAt = Math.max(this.#clock.now(), (newest?.takenAt ?? 0) + 1);
-    const key = `${prefixOf(owner.fingerprint)}${String(takenAt).padStart(TIME_DIGITS, '0')}-${setDigest}-${source}.json`;
+    const key =
+      `${prefixOf(owner.fingerprint)}` +
+      `${String(takenAt).padStart(TIME_DIGITS, '0')}-${setDigest}-${source}.json`;
     const writtenBy = this.#writtenBy;
     await createObject(
       this.repository,
@@ -90,7 +97,9 @@ export class SetBackups {
     return found.ok ? { ref, document: found.value } : { ref, problem: found.problem };
   }
 
-  /** Finds the newest backup, or the one whose id begins with `id`. Throws `E_BAD_SNAPSHOT` if it is damaged. */
+  /**
+   * Finds the newest backup, or the one whose id begins with `id`. Throws `E_BAD_SNAPSHOT` if it is damaged.
+   */
   async find(
     fingerprint: bigint,
     id?: string,

@@ -6,9 +6,10 @@ import type { AgeKeys } from './age.ts';
 const AGE = Buffer.from('age-encryption.org/v1\n');
 
 /**
- * A repository whose objects only the recipients can read. Each object is a file in the age format, under the same name
- * as without encryption. Encryption does not authenticate the writer, so `SignedRepository` wraps this class and the
- * signature is inside the ciphertext. Objects from before encryption was enabled are read as they are.
+ * A repository whose objects only the recipients can read. Each object is a file in the age format, under the
+ * same name as without encryption. Encryption does not authenticate the writer, so `SignedRepository` wraps
+ * this class and the signature is inside the ciphertext. Objects from before encryption was enabled are read
+ * as they are.
  */
 export class EncryptedRepository implements Repository {
   readonly url: string;
@@ -21,7 +22,8 @@ export class EncryptedRepository implements Repository {
   #hasLooked = false;
 
   /**
-   * Without keys, it only detects encrypted objects. `tell` is called for the first object that cannot be decrypted.
+   * Without keys, it only detects encrypted objects. `tell` is called for the first object that cannot be
+   * decrypted.
    */
   constructor(inner: Repository, age?: AgeKeys, tell: (problem: string) => void = () => {}) {
     this.url = inner.url;
@@ -40,7 +42,8 @@ export class EncryptedRepository implements Repository {
   }
 
   /**
-   * Throws `corrupt` if the object cannot be decrypted: anyone can store a file that is encrypted for other recipients.
+   * Throws `corrupt` if the object cannot be decrypted: anyone can store a file that is encrypted for other
+   * recipients.
    */
   async get(key: string): Promise<Uint8Array | undefined> {
     const bytes = await this.#inner.get(key);
@@ -80,8 +83,8 @@ export class EncryptedRepository implements Repository {
   }
 
   /**
-   * Refuses to write if the repository holds encrypted objects and this machine can decrypt none of them. This machine
-   * would otherwise write plaintext, or objects that no other machine can read.
+   * Refuses to write if the repository holds encrypted objects and this machine can decrypt none of them.
+   * This machine would otherwise write plaintext, or objects that no other machine can read.
    */
   async #encrypted(key: string, bytes: Uint8Array): Promise<Uint8Array> {
     if (this.#age?.encrypt === undefined) await this.#lookForOthers(key);
@@ -91,7 +94,10 @@ export class EncryptedRepository implements Repository {
     throw new PortError('denied', { subject: `put ${key}`, message });
   }
 
-  /** Detects encryption by reading the saved configurations, which are among the first objects that a writer stores. */
+  /**
+   * Detects encryption by reading the saved configurations, which are among the first objects that a writer
+   * stores.
+   */
   async #lookForOthers(key: string): Promise<void> {
     const [, cluster] = /^(?:clusters|restore-points)\/([^/]+)\//.exec(key) ?? [];
     if (this.#hasLooked || cluster === undefined) return;

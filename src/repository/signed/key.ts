@@ -11,9 +11,9 @@ import {
 import { sha256 } from '../../core/canonical.ts';
 
 /**
- * A signature has 106 characters: a short MAC that only the private key can compute, then the Ed25519 signature. A
- * machine with the private key checks the MAC, which is a hundred times faster; this matters because a repository has
- * many names. Other machines check the Ed25519 signature.
+ * A signature has 106 characters: a short MAC that only the private key can compute, then the Ed25519
+ * signature. A machine with the private key checks the MAC, which is a hundred times faster; this matters
+ * because a repository has many names. Other machines check the Ed25519 signature.
  */
 const MAC_BYTES = 15;
 const MAC_LENGTH = 20;
@@ -49,7 +49,10 @@ export class PublicKey {
   }
 }
 
-/** A key pair. The same statement always gets the same signature, which is required because object names contain it. */
+/**
+ * A key pair. The same statement always gets the same signature, which is required because object names
+ * contain it.
+ */
 export class PrivateKey extends PublicKey {
   readonly #key: KeyObject;
   readonly #secret: Buffer;
@@ -62,7 +65,8 @@ export class PrivateKey extends PublicKey {
   }
 
   /**
-   * Parses PEM as `openssl genpkey -algorithm ed25519` writes it. Returns `undefined` if the text is not such a key.
+   * Parses PEM as `openssl genpkey -algorithm ed25519` writes it. Returns `undefined` if the text is not such
+   * a key.
    */
   static fromPem(pem: string): PrivateKey | undefined {
     try {

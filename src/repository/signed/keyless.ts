@@ -4,9 +4,9 @@ import type { Repository } from '../repository.ts';
 import { splitName } from './names.ts';
 
 /**
- * Wraps a repository for a machine that has no key, and refuses to list a cluster that has signed objects. Such a
- * machine cannot see signed objects, so the repository would appear to end when signing began, and would falsely prove
- * that nothing was written later.
+ * Wraps a repository for a machine that has no key, and refuses to list a cluster that has signed objects.
+ * Such a machine cannot see signed objects, so the repository would appear to end when signing began, and
+ * would falsely prove that nothing was written later.
  */
 export function keyless(repository: Repository): Repository {
   if (repository.signed !== undefined) return repository;
@@ -35,7 +35,8 @@ function clusterIn(name: string): string | undefined {
 }
 
 /**
- * For a listing that looks for other clusters' objects. If all that it finds is signed with their own keys, it is empty.
+ * For a listing that looks for other clusters' objects. If all that it finds is signed with their own keys,
+ * it is empty.
  */
 export async function unlessSigned<T>(listing: Promise<T[]>): Promise<T[]> {
   try {

@@ -5,7 +5,10 @@ import { PortError } from '../../core/errors.ts';
 import { decodeSigned } from '../native/snapshots/format.ts';
 import { type PrivateKey, type PublicKey, SIGNATURE_LENGTH } from './key.ts';
 
-/** The format of the name and the signature line of a signed object. `docs/formats.md` specifies it for other tools. */
+/**
+ * The format of the name and the signature line of a signed object. `docs/formats.md` specifies it for other
+ * tools.
+ */
 const SIGNED_NAME = new RegExp(`^(.+)\\.([A-Za-z0-9_-]{${SIGNATURE_LENGTH}})$`);
 const LINE = '\nsigned ';
 const CLOSING_LENGTH = LINE.length + SIGNATURE_LENGTH + 1;
@@ -57,7 +60,10 @@ export function opened(key: string, { name, signer, sha256: digest }: Held, byte
   return content;
 }
 
-/** Objects with entries have their SHA-256 in the key, and readers check it, so the name authenticates the content. */
+/**
+ * Objects with entries have their SHA-256 in the key, and readers check it, so the name authenticates the
+ * content.
+ */
 export function digestInKey(key: string): string | undefined {
   return /-([0-9a-f]{64})\.(?:entries|chunk)$/.exec(key)?.[1];
 }
@@ -76,9 +82,10 @@ function changed(key: string): PortError {
 }
 
 /**
- * The prefix of the lists of objects that stay trusted although no trusted key signed them: objects signed by a revoked
- * key, or written before signing was enabled. A list has the SHA-256 of each stored object, and is signed by a
- * currently trusted key. A cutoff date would not work, because the holder of an old key can write any date.
+ * The prefix of the lists of objects that stay trusted although no trusted key signed them: objects signed by
+ * a revoked key, or written before signing was enabled. A list has the SHA-256 of each stored object, and is
+ * signed by a currently trusted key. A cutoff date would not work, because the holder of an old key can write
+ * any date.
  */
 export const RETAINED_PREFIX = 'kept/';
 

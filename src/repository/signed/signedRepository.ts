@@ -42,9 +42,9 @@ const PARALLEL_LOOKUPS = 16;
  *   name      `<key>.<signature of the key>`
  *   content   the bytes, then a line `signed <signature of the key and of their SHA-256>`
  *
- * Because the name is signed, a writer without the key can neither create a trusted name nor predict and occupy the next
- * one, and a listing can be checked without reading any object. Writers that share a key give an object the same name,
- * so create-if-absent works as it does in the underlying repository.
+ * Because the name is signed, a writer without the key can neither create a trusted name nor predict and
+ * occupy the next one, and a listing can be checked without reading any object. Writers that share a key give
+ * an object the same name, so create-if-absent works as it does in the underlying repository.
  */
 export class SignedRepository implements Repository {
   readonly url: string;
@@ -54,7 +54,9 @@ export class SignedRepository implements Repository {
   readonly #trusted: readonly PublicKey[];
   readonly #own: PrivateKey | undefined;
   readonly #notify: (one: PassedOver) => void;
-  /** Whether other keys are trusted. If so, objects may exist under names that this machine cannot compute. */
+  /**
+   * Whether other keys are trusted. If so, objects may exist under names that this machine cannot compute.
+   */
   readonly #hasOthers: boolean;
   readonly #places = new Map<string, Held>();
   #retained: Promise<ReadonlyMap<string, Held>> | undefined;
@@ -99,7 +101,8 @@ export class SignedRepository implements Repository {
     for await (const name of this.#inner.list(prefix)) {
       const key = isProbe(name) ? name : this.#keyOf(name, retained, prefix);
       if (key === undefined || !key.startsWith(prefix)) continue;
-      // A key appears twice if two trusted keys each wrote it, or if someone stored it under a slightly altered name.
+      // A key appears twice if two trusted keys each wrote it, or if someone stored it under a slightly
+      // altered name.
       if (key === last.key) for (const one of [last.name, name]) this.#isExact(one);
       else yield key;
       last = { key, name };
@@ -116,8 +119,8 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * If several keys are trusted, two writers can each create an object without seeing the other's. Create-if-absent
-   * then does not hold, and a fence must not rely on it.
+   * If several keys are trusted, two writers can each create an object without seeing the other's.
+   * Create-if-absent then does not hold, and a fence must not rely on it.
    */
   async probe(): Promise<RepositoryGuarantees> {
     const found = await this.#inner.probe();
@@ -125,7 +128,8 @@ export class SignedRepository implements Repository {
     const problem =
       this.#own === undefined
         ? 'This machine has no private key, so nothing that it writes would be trusted.'
-        : 'Several keys are trusted, so writers with different keys could both claim the same object. See `vlog-dr keys revoke --help` to finish the key rotation.';
+        : 'Several keys are trusted, so writers with different keys could both claim the same object. ' +
+          'See `vlog-dr keys revoke --help` to finish the key rotation.';
     return { ...found, createIfAbsent: false, problems: [...found.problems, problem] };
   }
 
@@ -193,8 +197,8 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * Returns the possible locations of an object that are known without a request. There can be two, because a retained
-   * object may have been pruned and then written again.
+   * Returns the possible locations of an object that are known without a request. There can be two, because a
+   * retained object may have been pruned and then written again.
    */
   async #likelyLocations(key: string): Promise<Held[]> {
     const own = this.#places.get(key) ?? (this.#own && this.#ownPlace(this.#own, key));
@@ -213,8 +217,8 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * Checks whether the object exists under a name other than the one that this machine would give it. This needs no
-   * request if only one key has ever written.
+   * Checks whether the object exists under a name other than the one that this machine would give it. This
+   * needs no request if only one key has ever written.
    */
   async #isThereOtherwise(key: string): Promise<boolean> {
     const retained = (await this.#retainedObjects()).get(key);
@@ -231,8 +235,8 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * Returns the key of an object if its name is trusted. An untrusted name is reported once, and only if the listed
-   * prefix (`asked`) is inside a cluster's directory.
+   * Returns the key of an object if its name is trusted. An untrusted name is reported once, and only if the
+   * listed prefix (`asked`) is inside a cluster's directory.
    */
   #keyOf(name: string, retained: ReadonlyMap<string, Held>, asked = ''): string | undefined {
     const key = keyOf(name);
@@ -248,9 +252,9 @@ export class SignedRepository implements Repository {
   }
 
   /**
-   * Returns false if the signature in a name was altered. This check costs as much as signing. A machine with the
-   * private key normally checks only the beginning of a signature, so anyone who has seen a name can change the rest.
-   * An altered name is never read, because reads compute the correct name.
+   * Returns false if the signature in a name was altered. This check costs as much as signing. A machine with
+   * the private key normally checks only the beginning of a signature, so anyone who has seen a name can
+   * change the rest. An altered name is never read, because reads compute the correct name.
    */
   #isExact(name: string): boolean {
     const key = keyOf(name);

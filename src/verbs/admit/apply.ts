@@ -15,14 +15,18 @@ import { endingText, titleOf } from '../../plans/text.ts';
 import { isNotMade } from '../../repository/backends/file.ts';
 import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
 
-/** Gives the store its first generation. The store's identity is part of the plan, so another disk is refused. */
+/**
+ * Gives the store its first generation. The store's identity is part of the plan, so another disk is refused.
+ */
 function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedure<Applying<AdmitPlan>, void> {
   return {
     steps: [
       checkStep(assertHolds),
       {
         name: 'admit',
-        describe: `Admit store ${storeId} of ${server} at generation ${generation && describeGeneration(generation)}.`,
+        describe:
+          `Admit store ${storeId} of ${server} at generation ` +
+          `${generation && describeGeneration(generation)}.`,
         run: admit,
       },
     ],
@@ -40,7 +44,9 @@ async function assertHolds({ cluster, plan }: Applying<AdmitPlan>): Promise<void
       canonicalJson([plan.generation ?? null, plan.toldBy]);
   if (now.decision === 'nothing to do' || (now.decision === 'apply' && isSame)) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: `The cluster has changed since the plan to admit ${plan.server} was made. ${now.problems.join(' ')}`,
+    message:
+      `The cluster has changed since the plan to admit ${plan.server} was made. ` +
+      `${now.problems.join(' ')}`,
   });
 }
 
@@ -82,7 +88,8 @@ function admitText(plan: AdmitPlan): string {
   return listOf(
     titleOf(plan, `admit ${plan.server}${plan.storeId === undefined ? '' : ` (store ${plan.storeId})`}`),
     plan.generation !== undefined &&
-      `The highest generation is ${describeGeneration(plan.generation)}${plan.toldBy.length === 0 ? '' : `, according to ${listed(plan.toldBy)}`}.`,
+      `The highest generation is ${describeGeneration(plan.generation)}` +
+        `${plan.toldBy.length === 0 ? '' : `, according to ${listed(plan.toldBy)}`}.`,
     ...endingText(plan),
   ).join('\n');
 }
@@ -94,7 +101,8 @@ export async function observeAdmit(cluster: Cluster, server: ServerId): Promise<
     throw refusal('E_UNKNOWN_SERVER', { message: `${server} is not in the configuration.` });
   const observation = await observe(cluster);
   const { repository } = cluster.snapshots ?? {};
-  // An unreachable repository may hold records of an existing cluster, so this cluster must not be treated as new.
+  // An unreachable repository may hold records of an existing cluster, so this cluster must not be treated as
+  // new.
   const repositoryKnows =
     repository !== undefined && observation.repository === undefined && !(await isNotMade(repository.url));
   return { observation, clusterName: cluster.name, server, repositoryKnows };

@@ -67,8 +67,8 @@ export function draftAdmit(input: AdmitPlanInput): Draft<AdmitPlan> {
 }
 
 /**
- * Detects a cluster that was never used: every server is reachable and unadmitted, and no source knows a log or a
- * recovery.
+ * Detects a cluster that was never used: every server is reachable and unadmitted, and no source knows a log
+ * or a recovery.
  */
 function founding({ observation, repositoryKnows }: AdmitPlanInput): GenerationsSeen | undefined {
   const isNew =
@@ -96,7 +96,8 @@ function storeProblems(
   const named = [...storesNamed(observation, server)].filter((store) => retired.has(store));
   if (named.length === 0 && !answer.status.retired) return [];
   return [
-    `${server} was permanently retired${named.length > 0 ? ` (store ${named.join(', ')})` : ''}, and later recoveries assume that it never returns. Give the machine a new server id.`,
+    `${server} was permanently retired${named.length > 0 ? ` (store ${named.join(', ')})` : ''}, ` +
+      'and later recoveries assume that it never returns. Give the machine a new server id.',
   ];
 }
 
@@ -121,7 +122,8 @@ function generationProblems({ observation, server }: AdmitPlanInput, seen: Gener
   }
   if (registered !== undefined && compareGenerations(registered, generation) < 0)
     return [
-      `The servers are at generation ${describeGeneration(generation)}, but the registers are at generation ${describeGeneration(registered)}. Finish that recovery first.`,
+      `The servers are at generation ${describeGeneration(generation)}, ` +
+        `but the registers are at generation ${describeGeneration(registered)}. Finish that recovery first.`,
     ];
   return [];
 }

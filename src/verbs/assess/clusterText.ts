@@ -5,7 +5,9 @@ import { durationText, folded, inflect, listOf, momentText } from '../../core/te
 import { names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
 import type { AssessedServer, Assessment } from './result.ts';
 
-/** Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup. */
+/**
+ * Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup.
+ */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
   // A standby has no leaders and no backups of its own.
   if (assessment.findings.some(({ code }) => code === 'STANDBY')) return ['', ...serversText(assessment)];
@@ -61,7 +63,10 @@ function statesText(title: string, logServers: readonly AssessedServer[]): strin
     const ids = servers.map(serverName);
     const word = state === 'ok' ? 'OK' : state === 'retired' ? 'INFO' : 'WARN';
     const shown = ids.length > 12 ? `${names(ids.slice(0, 12))} and ${ids.length - 12} more` : names(ids);
-    return `${(index === 0 ? title : '').padEnd(10)}  ${word.padEnd(4)}  ${state === 'ok' ? '' : `${state}: `}${shown}`;
+    return (
+      `${(index === 0 ? title : '').padEnd(10)}  ${word.padEnd(4)}  ` +
+      `${state === 'ok' ? '' : `${state}: `}${shown}`
+    );
   });
 }
 
@@ -117,7 +122,10 @@ function ageText(seconds: number): string {
   return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
-/** Shows the registers that Restate nodes have cached. If the MetaStore is lost, these are all that remains of it. */
+/**
+ * Shows the registers that Restate nodes have cached. If the MetaStore is lost, these are all that remains of
+ * it.
+ */
 function memoryText({ metaStore, logServers }: Assessment, isVerbose: boolean): string[] {
   if (metaStore.health !== 'lost' && !isVerbose) return [];
   const registers = metaStore.registers ?? {};

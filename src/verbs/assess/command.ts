@@ -16,8 +16,8 @@ type AssessApp = Cli & Files & Clusters & Endpoints;
 const DEFAULT_INTERVAL_S = 5;
 
 /**
- * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing is
- * reachable.
+ * `assess`: a read-only check of the whole cluster. Exits with 0 if all is well, 3 if not, and 5 if nothing
+ * is reachable.
  */
 export const assessCommand: Command<AssessApp, 'assess'> = async (app, _, options) => {
   const isWatch = options.flag('watch');
@@ -48,7 +48,8 @@ export function assessAny(connection: AnyConnection): Promise<Assessment> {
 }
 
 /**
- * Assesses until interrupted. Redraws one screen, or prints a line for each assessment if the output cannot be redrawn.
+ * Assesses until interrupted. Redraws one screen, or prints a line for each assessment if the output cannot
+ * be redrawn.
  */
 async function watch(
   app: AssessApp,

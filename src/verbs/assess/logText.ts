@@ -12,8 +12,8 @@ type Status = 'OK' | 'WARN' | 'DOWN' | 'LOST';
 const ROLLBACKS: ReadonlySet<string> = new Set(['TAIL_WENT_BACK', 'BACKUP_DIFFERS', 'POSITIONS_REUSED']);
 
 /**
- * Describes one log in full: its chain, the failures that it can still tolerate, its losses, and the verdict of a
- * rebuild.
+ * Describes one log in full: its chain, the failures that it can still tolerate, its losses, and the verdict
+ * of a rebuild.
  */
 export function logText(log: AssessedLog, assessment: Assessment, hasPicture: boolean): string[] {
   const isEvidence = log.chainFrom === 'evidence';
@@ -83,7 +83,10 @@ function segmentText(segment: Segment, status: Status): string {
   const range = end === null ? `from ${start}` : `${start} to ${end}`;
   const gaps =
     segment.missing.length > 0 ? `; not on any reachable server: ${intervals(segment.missing)}` : '';
-  return `  ${String(index).padEnd(3)}  ${status.padEnd(4)}  ${shown}, ${range}, ${layoutText(segment)}; ${copies}${gaps}`;
+  return (
+    `  ${String(index).padEnd(3)}  ${status.padEnd(4)}  ${shown}, ${range}, ` +
+    `${layoutText(segment)}; ${copies}${gaps}`
+  );
 }
 
 function layoutText({ kind, stripes, durability }: Segment): string {
@@ -93,7 +96,9 @@ function layoutText({ kind, stripes, durability }: Segment): string {
   return stripes === undefined ? policy : `${plural(stripes, 'stripe')}, ${policy}`;
 }
 
-/** A segment is `DOWN` rather than `LOST` as long as unreachable servers may still hold its missing entries. */
+/**
+ * A segment is `DOWN` rather than `LOST` as long as unreachable servers may still hold its missing entries.
+ */
 function statusLabel(segment: Segment, { lost }: AssessedLog['loss']): Status {
   const { state, start, end, missing, underReplicated, sealable } = segment;
   if (state === 'lost' || missing.length > 0)
@@ -158,7 +163,9 @@ export function logPicture(log: AssessedLog, assessment: Assessment): Picture | 
   });
 }
 
-/** A native log has its entries in the repository. A Restate log is covered by the snapshot of its partition. */
+/**
+ * A native log has its entries in the repository. A Restate log is covered by the snapshot of its partition.
+ */
 function findBackup({ logId, data }: AssessedLog, { partitions }: Assessment): ChainFacts['backup'] {
   if (data !== null) return { label: 'backup', upTo: data.upTo };
   const archived = partitions?.find(({ id }) => String(id) === logId)?.archivedLsn ?? null;

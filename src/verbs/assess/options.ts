@@ -3,7 +3,9 @@ export const assess = [
     path: 'assess',
     summary: 'report what is wrong with the cluster, and what to do next',
     description:
-      'Queries every server, the MetaStore and the repository, and changes nothing. The report says what can be read and written, lists the findings, and ends with the next command to run. Exits with 3 if something needs attention.',
+      'Queries every server, the MetaStore and the repository, and changes nothing. ' +
+      'The report says what can be read and written, lists the findings, ' +
+      'and ends with the next command to run. Exits with 3 if something needs attention.',
     examples: ['vlog-dr assess', 'vlog-dr assess --watch --interval 10', 'vlog-dr assess --html report.html'],
     options: [
       ['--log <LOG>', 'show one log in full; --verbose shows all of them'],

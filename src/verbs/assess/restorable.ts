@@ -27,7 +27,9 @@ const GRACE_MS = 3_600_000;
 
 type Found = Pick<Finding, 'code' | 'message'> & { readonly next: NonNullable<Finding['next']> };
 
-/** The findings about the newest restore point and the last test restore. They are the same for both engines. */
+/**
+ * The findings about the newest restore point and the last test restore. They are the same for both engines.
+ */
 export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'testRestore'>): Found[] {
   const { restorePoint, testRestore } = backups;
   const found: Found[] = [];
@@ -35,7 +37,9 @@ export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'tes
   if (restorePoint !== undefined && problem !== undefined)
     found.push({
       code: 'RESTORE_POINT_DAMAGED',
-      message: `The newest restore point, ${restorePoint.name ?? restorePoint.id}, cannot be restored from the repository: ${problem} A new point uploads the data that the cluster still holds.`,
+      message:
+        `The newest restore point, ${restorePoint.name ?? restorePoint.id}, cannot be restored from ` +
+        `the repository: ${problem} A new point uploads the data that the cluster still holds.`,
       next: nextCommand('restore-point create'),
     });
   if (testRestore === undefined) return found;
@@ -51,15 +55,18 @@ export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'tes
   else if (ageSeconds * 1_000 > 2 * everyMs + GRACE_MS)
     found.push({
       code: 'TEST_RESTORE_OVERDUE',
-      message: `A test restore is due every ${durationText(everyMs)}, but the last one was at ${momentText(startedAt)}. Check that the follower still runs with --test-restore. A test that is recorded by hand ends this warning.`,
+      message:
+        `A test restore is due every ${durationText(everyMs)}, but the last one was at ` +
+        `${momentText(startedAt)}. Check that the follower still runs with --test-restore. ` +
+        'A test that is recorded by hand ends this warning.',
       next,
     });
   return found;
 }
 
 /**
- * Finds the newest restore point of a cluster, and checks that its objects exist. Repository failures are ignored,
- * because they are reported as a separate finding.
+ * Finds the newest restore point of a cluster, and checks that its objects exist. Repository failures are
+ * ignored, because they are reported as a separate finding.
  */
 export async function newestPoint(
   repository: Repository | undefined,

@@ -25,7 +25,9 @@ const assessedSegmentSchema = z.object({
   nodeset: z.array(serverName),
   /** The members that are reachable with exactly the store that the nodeset names. */
   responders: z.array(serverName),
-  /** Reachable servers with a copy that was made after the segment ended. They do not count toward any quorum. */
+  /**
+   * Reachable servers with a copy that was made after the segment ended. They do not count toward any quorum.
+   */
   laterCopies: z.array(serverName).exactOptional(),
   sealable: z.boolean(),
   /** 0 if the segment is already unsealable. `null` if no loss of servers can make it unsealable. */
@@ -47,8 +49,8 @@ const backupSchema = z.object({
 const assessedLogSchema = z.object({
   logId: logIdSchema,
   /**
-   * `register`: read from the MetaStore. `evidence`: derived from servers and backups, because the MetaStore did not
-   * supply it.
+   * `register`: read from the MetaStore. `evidence`: derived from servers and backups, because the MetaStore
+   * did not supply it.
    */
   chainFrom: z.enum(['register', 'evidence']),
   /** The register's version or, without a register, the highest version in any evidence. */
@@ -58,8 +60,8 @@ const assessedLogSchema = z.object({
   /** `acknowledged`: reported by the sequencer. `lowerBound`: every position below it is committed. */
   tailKind: z.enum(['acknowledged', 'lowerBound', 'unknown']),
   /**
-   * The position at which the log would continue if it were sealed now. `null` while it accepts appends, or if it
-   * cannot be sealed.
+   * The position at which the log would continue if it were sealed now. `null` while it accepts appends, or
+   * if it cannot be sealed.
    */
   tailIfSealed: positionSchema.nullable(),
   segments: z.array(assessedSegmentSchema),
@@ -84,10 +86,15 @@ const assessedLogSchema = z.object({
   }),
   /** Restate only: the verdict on the chain, from all evidence including the MetaStore. */
   verdict: z.enum(['proven', 'unproven', 'contradiction']).exactOptional(),
-  /** Restate only: whether the last loglet can be sealed. `with risk`: only by counting nodes that lost data. */
+  /**
+   * Restate only: whether the last loglet can be sealed. `with risk`: only by counting nodes that lost data.
+   */
   sealable: z.enum(['yes', 'with risk', 'no']).exactOptional(),
   backup: backupSchema,
-  /** How much of the log the repository has, judging by object names. `null` if it has no entries or is unreachable. */
+  /**
+   * How much of the log the repository has, judging by object names. `null` if it has no entries or is
+   * unreachable.
+   */
   data: z.object({ upTo: positionSchema, whole: z.number() }).nullable(),
 });
 
@@ -96,9 +103,13 @@ const restateNodeSchema = z.object({
   id: z.string().nullable(),
   address: z.string(),
   storage: z.string().nullable(),
-  /** The versions of the registers that the node has cached. A lost MetaStore is rebuilt from these caches. */
+  /**
+   * The versions of the registers that the node has cached. A lost MetaStore is rebuilt from these caches.
+   */
   remembers: z.record(z.string(), z.number()),
-  /** The evidence that the node takes part in the cluster, if it does so while unreachable from this machine. */
+  /**
+   * The evidence that the node takes part in the cluster, if it does so while unreachable from this machine.
+   */
   signOfLife: z.string().exactOptional(),
   /** Present if the node rejected our credentials, or the TLS handshake failed. */
   accessFailure: z.enum(['credentials', 'tls']).exactOptional(),
@@ -113,11 +124,13 @@ const partitionSchema = z.object({
   replicas: z.array(z.string()),
   broken: z.array(z.string()),
   /**
-   * The number of replicas that keep up with the log or make progress, and the number required. Absent if the log
-   * accepts no records.
+   * The number of replicas that keep up with the log or make progress, and the number required. Absent if the
+   * log accepts no records.
    */
   working: z.object({ replicas: z.number(), wanted: z.number() }).exactOptional(),
-  /** Whether the partition answered a client call. Absent if it was not called because the MetaStore is lost. */
+  /**
+   * Whether the partition answered a client call. Absent if it was not called because the MetaStore is lost.
+   */
   answers: z.enum(['yes', 'no', 'unknown']).exactOptional(),
   detail: z.string().exactOptional(),
   /** The highest LSN in a snapshot repository, or `null` if there is none. */
@@ -145,7 +158,10 @@ export const assessmentSchema = z.object({
   logServers: z.array(
     z.object({
       id: serverName,
-      /** `foreign`: a server of another cluster answers. `waiting`: a Restate node that has not joined its cluster. */
+      /**
+       * `foreign`: a server of another cluster answers. `waiting`: a Restate node that has not joined its
+       * cluster.
+       */
       state: z.enum(['ok', 'unreachable', 'stale', 'foreign', 'unadmitted', 'retired', 'waiting']),
       /** Absent for a LogServer. */
       kind: z.literal('zookeeper').exactOptional(),
@@ -167,7 +183,10 @@ export const assessmentSchema = z.object({
       id: z.string(),
       name: z.string().exactOptional(),
       ageSeconds: z.number(),
-      /** When its objects were listed, and those that are unusable. Absent if it needs copies of Restate's volumes. */
+      /**
+       * When its objects were listed, and those that are unusable. Absent if it needs copies of Restate's
+       * volumes.
+       */
       checkedAt: z.number().exactOptional(),
       problems: z.array(z.string()).exactOptional(),
     })

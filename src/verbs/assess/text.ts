@@ -6,7 +6,10 @@ import { clusterText } from './clusterText.ts';
 import { logText } from './logText.ts';
 import type { Assessment } from './result.ts';
 
-/** How much detail to show. A few logs are always shown in full; if there are many, only the requested ones are. */
+/**
+ * How much detail to show. A few logs are always shown in full; if there are many, only the requested ones
+ * are.
+ */
 interface Detail {
   readonly log?: string;
   readonly isVerbose?: boolean;
@@ -17,14 +20,19 @@ interface Detail {
 /** The parts that are omitted, in this order, if the text is longer than the screen. */
 const GIVES_WAY = ['pictures', 'segments', 'notes', 'warnings', 'cluster'] as const;
 
-/** Returns ever shorter versions of the assessment, so that its first sentence need not scroll off a small screen. */
+/**
+ * Returns ever shorter versions of the assessment, so that its first sentence need not scroll off a small
+ * screen.
+ */
 export function assessTexts(assessment: Assessment, detail: Detail = {}): string[] {
   const isAsked = detail.isVerbose === true || detail.log !== undefined;
   const shorter = isAsked ? [] : GIVES_WAY.map((_, index) => ({ ...detail, without: index + 1 }));
   return [detail, ...shorter].map((one) => assessText(assessment, one));
 }
 
-/** Formats an assessment: what clients can do with the logs now, what is wrong, and the state of the cluster. */
+/**
+ * Formats an assessment: what clients can do with the logs now, what is wrong, and the state of the cluster.
+ */
 export function assessText(assessment: Assessment, detail: Detail = {}): string {
   const { cluster, logs } = assessment;
   const isLeftOut = (part: (typeof GIVES_WAY)[number]) => GIVES_WAY.indexOf(part) < (detail.without ?? 0);
@@ -111,13 +119,17 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return 'use the configuration of the promoted cluster.';
   if (verdict === 'unreachable')
-    return `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.${ifAllIsLost(assessment)}`;
+    return (
+      `check the addresses and the network of ${cluster.name}: \`vlog-dr doctor\`.` +
+      `${ifAllIsLost(assessment)}`
+    );
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
     return 'free space in the MetaStore as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
   const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;
-  // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable servers back.
+  // Making more copies of the surviving data helps, but does not fix a problem that needs the unreachable
+  // servers back.
   const isSecond =
     next.command.args.includes('--replace') && findings.some(({ severity }) => severity === 'critical');
   return isSecond ? `bring back the servers named above. Meanwhile: ${command}` : command;
@@ -126,11 +138,13 @@ export function nextAfterAssess(assessment: Assessment): string {
 function ifAllIsLost({ restorePoint, archive }: Assessment): string {
   return restorePoint === undefined && (archive?.restorable.length ?? 0) === 0
     ? ''
-    : ' If all servers are lost, the repository has backups: start empty servers, put their addresses into the configuration, and assess again.';
+    : ' If all servers are lost, the repository has backups: start empty servers, ' +
+        'put their addresses into the configuration, and assess again.';
 }
 
 /**
- * We wait for an unreachable server until an operator retires it, because only the operator can know that it is gone.
+ * We wait for an unreachable server until an operator retires it, because only the operator can know that it
+ * is gone.
  */
 function withoutCommand({ logServers, cluster, findings }: Assessment): string {
   const silent = logServers.find(({ state }) => state === 'unreachable');

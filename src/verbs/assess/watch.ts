@@ -3,7 +3,9 @@ import { sumBy } from '../../core/compare.ts';
 import type { Assessment } from './result.ts';
 import { assessTexts } from './text.ts';
 
-/** The state of `--watch`: the last assessment, the append rate, and the findings that appeared or cleared. */
+/**
+ * The state of `--watch`: the last assessment, the append rate, and the findings that appeared or cleared.
+ */
 export interface Watched {
   readonly last: Assessment;
   readonly entriesPerSecond?: number;

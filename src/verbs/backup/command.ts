@@ -43,14 +43,15 @@ const OF_FOLLOW = [
 ] as const;
 
 /**
- * `backup`: snapshots every chain and saves the configuration. `--data` also copies the entries. For `--follow`, see
- * `follow`.
+ * `backup`: snapshots every chain and saves the configuration. `--data` also copies the entries. For
+ * `--follow`, see `follow`.
  */
 export const backupCommand: Command<BackupApp, 'backup'> = async (app, _, options) => {
   const isFollow = options.flag('follow');
   if (!isFollow && options.has(...OF_FOLLOW))
     throw usageError(
-      'The options for checks, metrics, heartbeats, webhooks, test restores and regular restore points require --follow.',
+      'The options for checks, metrics, heartbeats, webhooks, ' +
+        'test restores and regular restore points require --follow.',
     );
   const connection = await app.connectAny({ create: true });
   if (options.flag('stopFollowing') && (isFollow || !options.flag('data') || connection.engine !== 'restate'))
@@ -58,7 +59,8 @@ export const backupCommand: Command<BackupApp, 'backup'> = async (app, _, option
   if (isFollow) return await follow(app, connection, options);
   if (connection.engine === 'restate') return await backupRegisters(app, connection, options);
   const chains = await orInterrupted(app, backupChains(app, connection, options));
-  // Entries are copied after the chains, because a restore finds them only through a chain that names their segment.
+  // Entries are copied after the chains, because a restore finds them only through a chain that names their
+  // segment.
   const logIds = chains.logs.map((log) => logId(log.logId));
   const data = options.flag('data')
     ? await orInterrupted(
@@ -109,7 +111,8 @@ async function backupRegisters(
   app.out.result(
     result,
     () =>
-      `${app.out.table(['register', 'version'], rows)}\n${text}${records ? recordsText(records) : ''}${stopped}`,
+      `${app.out.table(['register', 'version'], rows)}\n${text}` +
+      `${records ? recordsText(records) : ''}${stopped}`,
   );
   return result.ok ? EXIT.done : EXIT.attention;
 }
@@ -186,9 +189,9 @@ interface BackupOptions {
 }
 
 /**
- * Snapshots every chain, preceded by its lower versions that the MetaStore or the LogServers can still supply. All logs
- * are checked first: if the MetaStore has lost one or has an older version, this throws `E_METASTORE_LOST` and writes
- * nothing.
+ * Snapshots every chain, preceded by its lower versions that the MetaStore or the LogServers can still
+ * supply. All logs are checked first: if the MetaStore has lost one or has an older version, this throws
+ * `E_METASTORE_LOST` and writes nothing.
  */
 export async function backupNow(deps: BackupDeps, options: BackupOptions = {}): Promise<BackupResult> {
   const { snapshots } = deps;
@@ -233,7 +236,9 @@ async function readRegisters(deps: BackupDeps, logs: readonly LogId[], isAsked: 
   }
   if (lost.length > 0)
     throw new DrError('E_METASTORE_LOST', {
-      message: `The MetaStore is older than the repository. ${lost.join(' ')} Nothing was written; the snapshots are untouched.`,
+      message:
+        'The MetaStore is older than the repository. ' +
+        `${lost.join(' ')} Nothing was written; the snapshots are untouched.`,
       context: { logs: lost },
     });
   return chains;

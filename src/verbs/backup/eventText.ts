@@ -20,23 +20,38 @@ export function formatEvent(event: FollowEvent): string {
       ].join('\n');
     }
     case 'following':
-      return `log ${event.logId}: ${event.from === null ? 'from its first version' : `after version ${event.from}`}`;
+      return (
+        `log ${event.logId}: ` +
+        `${event.from === null ? 'from its first version' : `after version ${event.from}`}`
+      );
     case 'snapshot': {
       const more = [
         event.added.length > 0 ? `with ${event.added.join(', ')}` : '',
         event.gaps.length > 0 ? `without ${event.gaps.join(', ')}` : '',
       ].filter((text) => text !== '');
       const was = event.outcome === 'there' ? 'already existed' : 'written';
-      return `log ${event.logId}: version ${event.version} of generation ${describeGeneration(event.generation)} ${[was, ...more].join(', ')}`;
+      return (
+        `log ${event.logId}: version ${event.version} of generation ` +
+        `${describeGeneration(event.generation)} ${[was, ...more].join(', ')}`
+      );
     }
     case 'registers':
-      return `${event.id}: ${versionsText(event.versions)}${event.source === 'caches' ? ", from the nodes' caches" : ''}`;
+      return (
+        `${event.id}: ${versionsText(event.versions)}` +
+        `${event.source === 'caches' ? ", from the nodes' caches" : ''}`
+      );
     case 'restorePoint':
-      return `restore point ${event.id}: appends paused for ${durationText(event.pauseMs)}${event.deleted.length === 0 ? '' : `, ${event.deleted.length} older ones deleted`}`;
+      return (
+        `restore point ${event.id}: appends paused for ${durationText(event.pauseMs)}` +
+        `${event.deleted.length === 0 ? '' : `, ${event.deleted.length} older ones deleted`}`
+      );
     case 'history':
       return `archiving records into ${event.isNew ? `the new history ${event.number}${HISTORY_REASONS[event.reason]}` : `history ${event.number}`}`;
     case 'base':
-      return `base ${event.id}: moments from ${momentText(event.at)} on can be restored${event.deleted === 0 ? '' : `; ${event.deleted} expired objects deleted`}`;
+      return (
+        `base ${event.id}: moments from ${momentText(event.at)} on can be ` +
+        `restored${event.deleted === 0 ? '' : `; ${event.deleted} expired objects deleted`}`
+      );
     case 'testRestore':
       return `test restore ${event.ok ? 'passed' : 'FAILED'} after ${durationText(event.durationMs)}`;
     case 'alarm':
@@ -44,6 +59,9 @@ export function formatEvent(event: FollowEvent): string {
     case 'cleared':
       return `cleared: ${event.kind}${event.logId === null ? '' : ` of log ${event.logId}`}`;
     case 'ended':
-      return `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ${event.gaps} gaps, ${event.failures} failed attempts${event.ok ? '' : '; attention is needed'}`;
+      return (
+        `ended: ${event.snapshots} snapshots${event.logs === 0 ? '' : ` of ${event.logs} logs`}, ` +
+        `${event.gaps} gaps, ${event.failures} failed attempts${event.ok ? '' : '; attention is needed'}`
+      );
   }
 }

@@ -40,8 +40,8 @@ import { createChecks, parseCheckOptions } from './startChecks.ts';
 export type BackupApp = Cli & Files & Clusters & Endpoints & Servers;
 
 /**
- * `backup --follow`: backs up every version of every log until it is told to stop, then finishes the current snapshot.
- * Exits with 0 if everything is backed up, and with 3 otherwise.
+ * `backup --follow`: backs up every version of every log until it is told to stop, then finishes the current
+ * snapshot. Exits with 0 if everything is backed up, and with 3 otherwise.
  */
 export async function follow(
   app: BackupApp,
@@ -187,8 +187,8 @@ function withRecords(
   const records = new RecordFollower({ ...deps, alarms, emit });
   const pointsEveryMs = options.duration('restorePoints');
   const schedule = {
-    // Each restore point includes a base. If points are scheduled, a separate base is needed only if a point's base is
-    // late or unusable.
+    // Each restore point includes a base. If points are scheduled, a separate base is needed only if a
+    // point's base is late or unusable.
     everyMs: pointsEveryMs === undefined ? BASE_EVERY_MS : 1.5 * pointsEveryMs,
     keepMs: async (cluster: string) => (await retention.read(cluster)).keepMs,
   };
@@ -226,7 +226,10 @@ function openRetention(
   );
 }
 
-/** `--restore-points`: creates restore points of the whole cluster at intervals, in addition to the chain snapshots. */
+/**
+ * `--restore-points`: creates restore points of the whole cluster at intervals, in addition to the chain
+ * snapshots.
+ */
 function createKeeper(
   app: BackupApp,
   connection: AnyConnection,
@@ -295,7 +298,8 @@ async function serveMetrics(
 }
 
 /**
- * Pings a dead man's switch, but only while everything is backed up. If it is unreachable, warns once and continues.
+ * Pings a dead man's switch, but only while everything is backed up. If it is unreachable, warns once and
+ * continues.
  */
 function heartbeat(app: BackupApp, url: string | undefined, follower: BackupFollower): () => Promise<void> {
   let isSilent = false;

@@ -3,7 +3,9 @@ export const backup = [
     path: 'backup',
     summary: 'save every chain to the repository, once or continuously',
     description:
-      "Writes a snapshot of each log's chain. With --data, it also saves the entries. With --follow, it keeps running and saves every new version; the options from --check-every on apply only to --follow.",
+      "Writes a snapshot of each log's chain. With --data, it also saves the entries. " +
+      'With --follow, it keeps running and saves every new version; ' +
+      'the options from --check-every on apply only to --follow.',
     examples: ['vlog-dr backup --data', 'vlog-dr backup --follow --restore-points 15m --metrics-port 9464'],
     options: [
       ['--log <LOG>', 'back up only this log; may be repeated', 'repeat'],
@@ -24,7 +26,8 @@ export const backup = [
       ['--keep-points <N>', 'keep the newest N unnamed restore points (default: as stored, else 100)'],
       [
         '--keep-points-for <TIME>',
-        'also keep all restore points, and on Restate all moments, younger than this (default: as stored, else 1d)',
+        'also keep all restore points, and on Restate all moments, younger than this (default: ' +
+          'as stored, else 1d)',
       ],
       [
         '--verify-every <TIME>',

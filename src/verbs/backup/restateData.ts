@@ -35,7 +35,10 @@ export function recordBackupDeps(connection: RestateConnection, version: string)
   };
 }
 
-/** `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent one is intact. */
+/**
+ * `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent
+ * one is intact.
+ */
 export async function backupRecords(
   deps: RecordBackupDeps,
   { stopFollowing }: { readonly stopFollowing: boolean },
@@ -67,7 +70,8 @@ export async function backupRecords(
     if ((await findUsableBase(intact, last.history)) === undefined) {
       base = undefined;
       problem =
-        'The base needs archived records that are lost, and that the cluster has trimmed. Run `vlog-dr backups verify`.';
+        'The base needs archived records that are lost, and that the cluster has trimmed. ' +
+        'Run `vlog-dr backups verify`.';
     }
   } catch (error) {
     if (!(error instanceof DrError) || error.code === 'E_INTERRUPTED') throw error;

@@ -20,8 +20,8 @@ export interface FoundBranch {
 }
 
 /**
- * For commands that only read. A restore with read-only keys leaves its origin in the snapshot destination until the next
- * backup. That destination may be lost, so a failure to read it is ignored.
+ * For commands that only read. A restore with read-only keys leaves its origin in the snapshot destination
+ * until the next backup. That destination may be lost, so a failure to read it is ignored.
  */
 export function openBranches(connection: RestateConnection): SetBackupDeps {
   const deps = setBackupDeps(connection);
@@ -32,7 +32,10 @@ export function openBranches(connection: RestateConnection): SetBackupDeps {
   return { ...deps, backups: withMethods(deps.backups, { repository }) };
 }
 
-/** The branch that the configuration names. If it names none, the repository must hold the history of one cluster. */
+/**
+ * The branch that the configuration names. If it names none, the repository must hold the history of one
+ * cluster.
+ */
 export async function findCurrentBranch({ backups, expected }: SetBackupDeps): Promise<bigint> {
   return expected.fingerprint ?? (await findOnlyTip(backups)) ?? (await theOnlyCluster(backups));
 }
@@ -64,7 +67,10 @@ const STATES = {
   separate: 'has its own configuration and retention',
 } as const;
 
-/** Prints each branch under a heading. A cluster that was never restored has one branch, which needs no heading. */
+/**
+ * Prints each branch under a heading. A cluster that was never restored has one branch, which needs no
+ * heading.
+ */
 export function branchesText<T extends BranchReport>(
   branches: readonly T[],
   describe: (branch: T) => readonly string[],
@@ -79,7 +85,9 @@ export function branchesText<T extends BranchReport>(
       ...[...originText(branch), ...describe(branch)].map((text) => text.replace(/^/gm, '  ')),
     ]),
     successor &&
-      `\nThe configuration names branch ${current?.fingerprint}, from which a restore made branch ${successor.fingerprint}. If that restore replaced this cluster, set \`cluster.fingerprint\` to ${successor.fingerprint}.`,
+      `\nThe configuration names branch ${current?.fingerprint}, ` +
+        `from which a restore made branch ${successor.fingerprint}. ` +
+        `If that restore replaced this cluster, set \`cluster.fingerprint\` to ${successor.fingerprint}.`,
   );
 }
 
@@ -87,6 +95,7 @@ function originText({ origin }: BranchReport): string[] {
   if (origin === undefined) return [];
   const { source, restoredAt } = origin;
   return [
-    `Began at ${momentText(restoredAt)}, with a restore of branch ${source.fingerprint} to ${momentText(source.at)}.`,
+    `Began at ${momentText(restoredAt)}, ` +
+      `with a restore of branch ${source.fingerprint} to ${momentText(source.at)}.`,
   ];
 }

@@ -229,7 +229,10 @@ function describe({ logletId, start, end, nodeset, durability, loss, archive, co
   const retained = archive === undefined ? '' : ', read from the repository';
   const later =
     copies === undefined ? '' : `, later copies on ${copies.map((one) => one.serverId).join(', ')}`;
-  return `loglet ${logletId} ${range} on ${servers}, ${describeDurability(durability)}${lost}${retained}${later}`;
+  return (
+    `loglet ${logletId} ${range} on ${servers}, ${describeDurability(durability)}` +
+    `${lost}${retained}${later}`
+  );
 }
 
 function same(a: unknown, b: unknown): boolean {

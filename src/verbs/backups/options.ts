@@ -3,7 +3,9 @@ export const backups = [
     path: 'backups list',
     summary: "list this cluster's snapshots",
     description:
-      'Lists the snapshots in the repository, with the ids that other commands accept. On Restate, it also shows the time ranges that can be restored. The backups from before a restore are listed as earlier branches.',
+      'Lists the snapshots in the repository, with the ids that other commands accept. ' +
+      'On Restate, it also shows the time ranges that can be restored. ' +
+      'The backups from before a restore are listed as earlier branches.',
     examples: ['vlog-dr backups list --log orders'],
     options: [['--log <LOG>', 'list only this log; may be repeated', 'repeat']],
     load: async () => (await import('./list.ts')).backupsListCommand,
@@ -28,7 +30,10 @@ export const backups = [
     path: 'backups verify',
     summary: 'check the snapshots for damage and missing versions',
     description:
-      'Checks the digest of every snapshot and the links between them, and compares the newest snapshot with the MetaStore. On Restate, it checks the register sets, bases and archived records, and shows the time ranges that are intact. It includes the backups from before a restore. It changes nothing.',
+      'Checks the digest of every snapshot and the links between them, ' +
+      'and compares the newest snapshot with the MetaStore. On Restate, it checks the register sets, ' +
+      'bases and archived records, and shows the time ranges that are intact. ' +
+      'It includes the backups from before a restore. It changes nothing.',
     examples: ['vlog-dr backups verify --data'],
     options: [
       ['--data', 'also read the backed-up entries, and check their digests'],
@@ -41,7 +46,11 @@ export const backups = [
     args: '[ID...]',
     summary: 'restore backups into a temporary MetaStore, and compare them with the cluster',
     description:
-      'Restores the newest snapshot of each log, or the named snapshots, and compares the result with the live registers and loglets. With --point, it restores a whole restore point into a temporary cluster and reads every entry. For Restate, it restores the latest moment, or the one that --point names, into a temporary node that never calls a deployment. The live cluster is not changed.',
+      'Restores the newest snapshot of each log, or the named snapshots, ' +
+      'and compares the result with the live registers and loglets. ' +
+      'With --point, it restores a whole restore point into a temporary cluster and reads every entry. ' +
+      'For Restate, it restores the latest moment, or the one that --point names, ' +
+      'into a temporary node that never calls a deployment. The live cluster is not changed.',
     examples: ['vlog-dr backups test-restore', 'vlog-dr backups test-restore --point latest'],
     options: [
       [
@@ -58,7 +67,14 @@ export const backups = [
     path: 'backups prune',
     summary: 'delete old snapshots',
     description:
-      'Lists the snapshots that would be deleted, and deletes them only with --confirm. The newest snapshot of a log is never deleted, and neither is data that a restore point needs. On Restate, it deletes the bases and archived records that are not needed for a restore point, for the last --older-than days, or for the newest --keep bases; without these options, every restorable moment is kept. Register sets that no kept moment needs are pruned like snapshots, and the branches that a restore has replaced are pruned too. Without --keep and --older-than, it deletes nothing that the stored retention keeps. Ages are counted back from the newest backup. If damage makes it skip something, it says so and exits with 3.',
+      'Lists the snapshots that would be deleted, and deletes them only with --confirm. ' +
+      'The newest snapshot of a log is never deleted, and neither is data that a restore point needs. ' +
+      'On Restate, it deletes the bases and archived records that are not needed for a restore point, ' +
+      'for the last --older-than days, or for the newest --keep bases; without these options, every ' +
+      'restorable moment is kept. Register sets that no kept moment needs are pruned like snapshots, ' +
+      'and the branches that a restore has replaced are pruned too. Without --keep and --older-than, ' +
+      'it deletes nothing that the stored retention keeps. Ages are counted back from the newest backup. ' +
+      'If damage makes it skip something, it says so and exits with 3.',
     examples: ['vlog-dr backups prune --keep 20 --older-than 30 --confirm'],
     options: [
       ['--keep <N>', 'the number of snapshots to keep for each log (default: 100, or more if stored)'],

@@ -23,7 +23,10 @@ import { findSources } from './sources.ts';
 /** The concurrency limit. It applies both to the logs that are pruned and to the data objects of each log. */
 const AT_A_TIME = 8;
 
-/** `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists them. */
+/**
+ * `backups prune`: deletes old snapshots, but never the newest of a log. Without `--confirm` it only lists
+ * them.
+ */
 export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return await pruneRestate(app, connection, options);
@@ -49,7 +52,8 @@ export const backupsPruneCommand: Command<Cli & Clusters, 'backups prune'> = asy
     await confirmApply(
       app,
       connection.config.cluster,
-      `${snapshots} snapshots${objects > 0 ? ` and ${objects} data objects` : ''} will be permanently deleted.`,
+      `${snapshots} snapshots${objects > 0 ? ` and ${objects} data objects` : ''} ` +
+        'will be permanently deleted.',
     );
   if (options.flag('confirm')) await retention.store();
   const reasons = plan.logs.flatMap(({ logId, skipped, dataSkipped }) => [
@@ -113,8 +117,8 @@ interface PrunePlan {
 }
 
 /**
- * Plans a prune without changing anything. A log with a damaged snapshot is skipped, because a snapshot that looks
- * superfluous may be the last intact copy.
+ * Plans a prune without changing anything. A log with a damaged snapshot is skipped, because a snapshot that
+ * looks superfluous may be the last intact copy.
  */
 export async function planPruneBackups(
   deps: BackupDeps,
@@ -172,15 +176,18 @@ async function planLog(
   return { logId, kept: retained.length, chains, delete: refs, newest: retained.at(-1)?.ref };
 }
 
-/** Only trimmed segments can make data prunable. Keeping the others for every version would take quadratic memory. */
+/**
+ * Only trimmed segments can make data prunable. Keeping the others for every version would take quadratic
+ * memory.
+ */
 function belowTrimPoint(chain: Chain): Chain {
   const segments = chain.segments.filter(({ end }) => end !== undefined && end <= chain.trimPoint);
   return { ...chain, segments };
 }
 
 /**
- * Deletes the objects that the plan lists, oldest first. Before pruning a log, it reads the newest retained snapshot.
- * If that snapshot is no longer intact, nothing of the log is deleted.
+ * Deletes the objects that the plan lists, oldest first. Before pruning a log, it reads the newest retained
+ * snapshot. If that snapshot is no longer intact, nothing of the log is deleted.
  */
 export async function applyPrune(
   deps: BackupDeps,
@@ -192,7 +199,8 @@ export async function applyPrune(
     if (log.delete.length + data.length === 0 || log.newest === undefined) return;
     await deps.snapshots.read(log.newest);
     // Delete snapshots before entries, so that no remaining snapshot refers to deleted entries.
-    // A log's snapshots are deleted in order, because an interrupted prune must not leave a hole in its history.
+    // A log's snapshots are deleted in order, because an interrupted prune must not leave a hole in its
+    // history.
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     await deps.snapshots.removeUnusedParts(log.logId);
     await TaskPool.each(data, AT_A_TIME, async (key) => await archive?.remove(key));
@@ -233,9 +241,9 @@ interface Prunable {
 }
 
 /**
- * Returns the documents of a log to delete, given all of them oldest first. Only documents older than every retained
- * snapshot are deleted, so the remaining history has no holes. Ages depend on the writers' clocks, but the age rule can
- * only keep more than `keep` does, never less.
+ * Returns the documents of a log to delete, given all of them oldest first. Only documents older than every
+ * retained snapshot are deleted, so the remaining history has no holes. Ages depend on the writers' clocks,
+ * but the age rule can only keep more than `keep` does, never less.
  */
 export function planPrune<T extends Prunable>(oldestFirst: readonly T[], retention: Retention): T[] {
   const snapshots = oldestFirst.filter(({ kind }) => kind === 'snapshot');

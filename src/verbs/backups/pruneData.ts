@@ -14,9 +14,10 @@ interface NamedObject {
 }
 
 /**
- * Returns the keys that no retained chain needs: everything below the trim points of all retained chains, and the
- * objects of a segment that has a manifest if no manifest lists them. The retained chains are the register's chain and
- * those of the remaining snapshots. `pointsFrom` is the first position that a restore point needs. Pure.
+ * Returns the keys that no retained chain needs: everything below the trim points of all retained chains, and
+ * the objects of a segment that has a manifest if no manifest lists them. The retained chains are the
+ * register's chain and those of the remaining snapshots. `pointsFrom` is the first position that a restore
+ * point needs. Pure.
  */
 export function prunableData(
   all: readonly NamedObject[],
@@ -32,8 +33,8 @@ export function prunableData(
 }
 
 /**
- * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its segment
- * ends. If no chain lists that segment, the manifest is kept.
+ * Returns the position at which an object or a manifest ends. A partial manifest counts as ending where its
+ * segment ends. If no chain lists that segment, the manifest is kept.
  */
 function endOf(named: NamedData, retained: readonly Chain[]): Position {
   if (named.kind === 'object') return named.object.to;
@@ -41,7 +42,10 @@ function endOf(named: NamedData, retained: readonly Chain[]): Position {
   return retained.flatMap((chain) => findSegment(chain, named.logletId) ?? [])[0]?.end ?? NEVER;
 }
 
-/** Reads every manifest of the log. If a manifest is damaged, none of its segment's objects counts as superfluous. */
+/**
+ * Reads every manifest of the log. If a manifest is damaged, none of its segment's objects counts as
+ * superfluous.
+ */
 export async function namedData(archive: LogArchive, logId: LogId): Promise<NamedObject[]> {
   const all: NamedData[] = [];
   for await (const named of archive.names(logId)) all.push(named);
@@ -57,7 +61,8 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
       digests === undefined || before === 'all' ? 'all' : new Set([...(before ?? []), ...digests]),
     );
   }
-  // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be needed.
+  // Only a manifest of the whole segment can make an object superfluous. Without one, any object may still be
+  // needed.
   const ends = new Map(
     all.flatMap((named) => (named.kind === 'segment' ? [[named.logletId, named.ref.end] as const] : [])),
   );
@@ -65,7 +70,8 @@ export async function namedData(archive: LogArchive, logId: LogId): Promise<Name
     const shas = needed.get(named.logletId);
     const isNamed =
       named.kind !== 'object' || shas === undefined || shas === 'all' || shas.has(named.object.sha256);
-    // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only copy.
+    // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
+    // copy.
     const isInside = named.kind === 'object' && named.object.to <= (ends.get(named.logletId) ?? -1n);
     return { named, superfluous: !isNamed && isInside };
   });

@@ -17,8 +17,8 @@ import type { BackupsPruneResult } from './results.ts';
 import { choosePruneRetention, countedFromText } from './retention.ts';
 
 /**
- * `backups prune` on Restate: deletes the bases, records and register sets that no restore point and no retained moment
- * needs, in the current branch and in those that it has replaced.
+ * `backups prune` on Restate: deletes the bases, records and register sets that no restore point and no
+ * retained moment needs, in the current branch and in those that it has replaced.
  */
 export async function pruneRestate(
   app: Cli,
@@ -110,5 +110,8 @@ function listKeys({ archive, plan }: BranchPrune): string[] {
 function summarize(plans: readonly ArchivePrune[]): string {
   const count = (kind: 'bases' | 'orphans' | 'sets'): number => sumBy(plans, (plan) => plan[kind].length);
   const objects = sumBy(plans, ({ histories }) => sumBy(histories, ({ keys }) => keys.length));
-  return `${count('bases')} bases, ${count('orphans')} unused chunks, ${count('sets')} register sets and ${objects} objects of the record archive`;
+  return (
+    `${count('bases')} bases, ${count('orphans')} unused chunks, ` +
+    `${count('sets')} register sets and ${objects} objects of the record archive`
+  );
 }

@@ -42,7 +42,8 @@ export function archiveText(
   });
   if (ranges.length === 0)
     ranges.push(
-      `No time range is restorable.${branch === 'current' ? ' `vlog-dr backup --follow --data` creates one.' : ''}`,
+      'No time range is restorable.' +
+        `${branch === 'current' ? ' `vlog-dr backup --follow --data` creates one.' : ''}`,
     );
   return [
     ...ranges,
@@ -51,7 +52,10 @@ export function archiveText(
   ];
 }
 
-/** `backups verify` on Restate: checks the register sets, the restore points, the bases and the record archive. */
+/**
+ * `backups verify` on Restate: checks the register sets, the restore points, the bases and the record
+ * archive.
+ */
 export async function verifyRestate(
   app: Cli,
   connection: RestateConnection,

@@ -6,7 +6,9 @@ import { branchReportSchema } from '../../engines/restate/backup/branchReport.ts
 import { registersBackupSchema } from '../../engines/restate/backup/registerSets.ts';
 import { retentionPolicySchema } from '../../repository/retentionPolicy.ts';
 
-/** Results of `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`. */
+/**
+ * Results of `backups …`, as printed. An `id` names one snapshot: `<log>:<generation>-<recovery>:<version>`.
+ */
 const snapshot = {
   id: z.string(),
   logId: z.string(),
@@ -52,7 +54,9 @@ export const backupsListResultSchema = branchListSchema.extend({
   sources: z
     .array(sourceReportSchema.extend({ snapshots: branchListSchema.shape.snapshots }))
     .exactOptional(),
-  /** Restate only: the cluster's whole history, oldest first. The fields above describe the current branch. */
+  /**
+   * Restate only: the cluster's whole history, oldest first. The fields above describe the current branch.
+   */
   branches: z
     .array(branchListSchema.pick({ snapshots: true, archive: true }).extend(branchReportSchema.shape))
     .exactOptional(),
@@ -96,7 +100,9 @@ const pruned = {
   /** The ids of the bases, and the numbers of the current branch's whole histories, that are deleted. */
   bases: z.array(z.string()),
   histories: z.array(z.number()),
-  /** The keys of the objects. The snapshot files of the bases are included only once they have been deleted. */
+  /**
+   * The keys of the objects. The snapshot files of the bases are included only once they have been deleted.
+   */
   deleted: z.array(z.string()),
 };
 

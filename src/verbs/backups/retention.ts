@@ -31,7 +31,9 @@ export async function readStoredRetention(repository: Repository, cluster: strin
   return await readRetention(repository, await listRetentionOwners(repository, cluster));
 }
 
-/** Explicit options decide alone. Without any, the longest of the default and the stored retentions applies. */
+/**
+ * Explicit options decide alone. Without any, the longest of the default and the stored retentions applies.
+ */
 export async function choosePruneRetention(
   { reporter }: Pick<Cli, 'reporter'>,
   repository: Repository,
@@ -47,7 +49,9 @@ export async function choosePruneRetention(
       keep: Math.max(SNAPSHOTS_KEPT, policy.keepSnapshots ?? 0),
       keepMs: Math.max(policy.keepSnapshotsForMs ?? 0, policy.keepPointsForMs ?? 0),
       ...(damage && {
-        skipped: `The stored retention ${damage.key} is damaged. Pass --keep or --older-than to prune without it.`,
+        skipped:
+          `The stored retention ${damage.key} is damaged. ` +
+          'Pass --keep or --older-than to prune without it.',
       }),
       store: async () => {},
     };

@@ -20,8 +20,9 @@ export interface Source {
 }
 
 /**
- * Finds the cluster that this one was restored from, then the one before that, and so on. The link is the id of a restored
- * loglet, which is derived from the id of the point, so it lasts until the point or that loglet's segment is gone.
+ * Finds the cluster that this one was restored from, then the one before that, and so on. The link is the id
+ * of a restored loglet, which is derived from the id of the point, so it lasts until the point or that
+ * loglet's segment is gone.
  */
 export async function findSources(connection: Connection): Promise<Source[]> {
   const own = backupDeps(connection);

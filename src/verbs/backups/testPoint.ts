@@ -19,7 +19,9 @@ import { applyRestorePoint, planRestorePoint } from '../restore/index.ts';
 import { verify } from '../verify/index.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
-/** The result of `backups test-restore --point`: whether the point could be restored, and how long that took. */
+/**
+ * The result of `backups test-restore --point`: whether the point could be restored, and how long that took.
+ */
 export const pointTestedSchema = z.object({
   ok: z.boolean(),
   repository: z.string(),
@@ -100,7 +102,10 @@ export async function testRestorePoint(
   };
 }
 
-/** Creates a local cluster of one server and a MetaStore, with its own id. It is deleted when the command ends. */
+/**
+ * Creates a local cluster of one server and a MetaStore, with its own id. It is deleted when the command
+ * ends.
+ */
 async function throwAwayCluster(
   app: Cli & Servers,
   { config, cluster }: Connection,
@@ -110,7 +115,9 @@ async function throwAwayCluster(
   const answer = await server.admit(FIRST_GENERATION, (await server.status()).storeId);
   if (!answer.ok)
     throw new DrError('E_UNEXPECTED', {
-      message: `The temporary server refused the request (${answer.refusal.code}). The live cluster was not changed.`,
+      message:
+        `The temporary server refused the request (${answer.refusal.code}). ` +
+        'The live cluster was not changed.',
     });
   const durability = { kind: 'all' } as const;
   const { clock, random, reporter } = cluster;

@@ -31,7 +31,10 @@ export async function runCheck(
   return ok ? [] : [`The check command ended with ${status}${lastLine === '' ? '.' : `: ${lastLine}`}`];
 }
 
-/** Runs a test, and stores its outcome in the repository. An error counts as a failed test, but an interrupt does not. */
+/**
+ * Runs a test, and stores its outcome in the repository. An error counts as a failed test, but an interrupt
+ * does not.
+ */
 export async function recordTest(
   app: Cli,
   connection: AnyConnection,

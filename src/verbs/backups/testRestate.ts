@@ -65,7 +65,8 @@ export async function testRestate(
 function toText({ ok, at, partitions, problems, durationMs }: RestateTested): string {
   return [
     ok
-      ? `OK: ${formatTime(at)} was restored into a temporary node. Every partition applied all of its records.`
+      ? `OK: ${formatTime(at)} was restored into a temporary node. ` +
+        'Every partition applied all of its records.'
       : `DAMAGED: the test restore of ${formatTime(at)} found problems.`,
     ...problems.map((problem) => `  ${problem}`),
     `${partitions.length} partitions, ${durationText(durationMs)}. No deployment was called.`,

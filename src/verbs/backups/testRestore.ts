@@ -24,9 +24,9 @@ import { recordTest, type TestOutcome } from './testRecord.ts';
 import { testRestate } from './testRestate.ts';
 
 /**
- * `backups test-restore [ID…]`: restores the newest snapshots, or the named ones, into a temporary MetaStore. It exits
- * with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the live cluster
- * contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
+ * `backups test-restore [ID…]`: restores the newest snapshots, or the named ones, into a temporary MetaStore.
+ * It exits with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the
+ * live cluster contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
  */
 export const backupsTestRestoreCommand: Command<TestApp, 'backups test-restore'> = async (
   app,
@@ -109,8 +109,8 @@ interface TestRestore {
 }
 
 /**
- * Tests that the snapshots can be restored. Each snapshot is written into an empty MetaStore, read back, and compared
- * with the live register and with the loglets on the LogServers. The live cluster is not changed.
+ * Tests that the snapshots can be restored. Each snapshot is written into an empty MetaStore, read back, and
+ * compared with the live register and with the loglets on the LogServers. The live cluster is not changed.
  */
 export async function testRestore(run: TestRestore, ids: readonly string[] = []): Promise<TestRestoreResult> {
   const begun = run.clock.now();
@@ -204,7 +204,9 @@ async function restore(into: MetaStore, chain: Chain): Promise<boolean> {
   const { outcome } = await into.compareAndSet(chain.logId, undefined, chain);
   if (outcome !== 'installed')
     throw new DrError('E_USAGE', {
-      message: `Two snapshots of log ${chain.logId} were specified, but only one can be restored at a time. The live cluster was not changed.`,
+      message:
+        `Two snapshots of log ${chain.logId} were specified, but only one can be restored at a time. ` +
+        'The live cluster was not changed.',
     });
   const back = await into.get(chain.logId);
   return back !== undefined && chainDigest(back) === chainDigest(chain);
@@ -213,8 +215,8 @@ async function restore(into: MetaStore, chain: Chain): Promise<boolean> {
 type Problem = RestoredLog['problems'][number];
 
 /**
- * Compares a snapshot's segments with the loglets on the LogServers. Segments entirely below the trim point may be
- * missing.
+ * Compares a snapshot's segments with the loglets on the LogServers. Segments entirely below the trim point
+ * may be missing.
  */
 async function compareWithLoglets(
   logServers: ReadonlyMap<ServerId, LogServer>,
@@ -276,9 +278,15 @@ async function compareWithRegister(
   const behind = state === 'newer' && register !== undefined ? versionsBehind(register, chain) : null;
   const fields = {
     lost: `The MetaStore has no chain of log ${logId}, so there is no live chain to compare with.`,
-    older: `The register of log ${logId} is at version ${register?.version}, which is older than this snapshot (version ${version}).`,
-    diverged: `The register of log ${logId} (version ${register?.version}) does not continue this snapshot (version ${version}): their histories differ.`,
-    newer: `The register of log ${logId} is ${plural(behind ?? 0, 'version')} ahead, at version ${register?.version}.`,
+    older:
+      `The register of log ${logId} is at version ${register?.version}, ` +
+      `which is older than this snapshot (version ${version}).`,
+    diverged:
+      `The register of log ${logId} (version ${register?.version}) does not continue this ` +
+      `snapshot (version ${version}): their histories differ.`,
+    newer:
+      `The register of log ${logId} is ${plural(behind ?? 0, 'version')} ahead, ` +
+      `at version ${register?.version}.`,
   } as const;
   const kind = state === 'lost' ? 'unproven' : state === 'newer' ? 'behind' : 'mismatch';
   return { standing, behind, problems: [{ kind, message: fields[state] }] };
@@ -304,12 +312,15 @@ export const testRestoreResultSchema = z.object({
       /** The number of versions by which the snapshot is behind the register. */
       behind: z.number().nullable(),
       segments: z.number(),
-      /** The number of segments for which a reachable server holds exactly the loglet that the snapshot names. */
+      /**
+       * The number of segments for which a reachable server holds exactly the loglet that the snapshot names.
+       */
       confirmed: z.number(),
       problems: z.array(
         z.object({
           /**
-           * `mismatch`: the live cluster contradicts the snapshot. `unproven`: the reachable servers cannot confirm it.
+           * `mismatch`: the live cluster contradicts the snapshot. `unproven`: the reachable servers cannot
+           * confirm it.
            */
           kind: z.enum(['mismatch', 'behind', 'unproven']),
           message: z.string(),

@@ -28,8 +28,8 @@ const REGISTER = {
 const MOST_ROWS = 20;
 
 /**
- * `backups verify`: checks the digests, the links between versions and missing versions, and compares the newest
- * snapshot with the register. With `--data`, it also checks the backed-up entries.
+ * `backups verify`: checks the digests, the links between versions and missing versions, and compares the
+ * newest snapshot with the register. With `--data`, it also checks the backed-up entries.
  */
 export const backupsVerifyCommand: Command<Cli & Clusters, 'backups verify'> = async (app, _, options) => {
   const logs = options.texts('log').map(logId);
@@ -54,7 +54,10 @@ export const backupsVerifyCommand: Command<Cli & Clusters, 'backups verify'> = a
 
 function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'backups verify'>): string {
   if (result.logs.length === 0)
-    return `${result.repository} holds no snapshot of this cluster. Run \`vlog-dr backup\` to back up every log.`;
+    return (
+      `${result.repository} holds no snapshot of this cluster. ` +
+      'Run `vlog-dr backup` to back up every log.'
+    );
   const stateOf = ({ problems, newest }: LogVerdict) => {
     if (problems.length > 0) return `${problems.length} problems`;
     return newest === null ? 'NO SNAPSHOT' : 'ok';

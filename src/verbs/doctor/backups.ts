@@ -74,6 +74,8 @@ export async function checkLifecycle(options: BackendOptions): Promise<DoctorChe
   }
   if (rules.length === 0) return [passed(check, `none expires objects in ${options.url}`)];
   const named = rules.map(({ name, action, when }) => `rule ${name} ${action} objects ${when}`).join('; ');
-  const detail = `${named}. New backups keep using old objects, so this breaks even the newest backup. Exclude ${options.url} from the rule, and let \`vlog-dr backups prune\` delete old backups.`;
+  const detail =
+    `${named}. New backups keep using old objects, so this breaks even the newest backup. ` +
+    `Exclude ${options.url} from the rule, and let \`vlog-dr backups prune\` delete old backups.`;
   return [warned(check, detail)];
 }

@@ -8,9 +8,9 @@ import { type DoctorCheck, passed, warned } from './result.ts';
 const REFUSED_MS = 15 * 60_000;
 
 /**
- * Reports clock skew. If all other clocks agree and this machine's differs, this machine's clock is reported as wrong.
- * The protocol does not depend on this machine's clock, but operators choose a moment by it, and S3 and certificate
- * checks are strict about it.
+ * Reports clock skew. If all other clocks agree and this machine's differs, this machine's clock is reported
+ * as wrong. The protocol does not depend on this machine's clock, but operators choose a moment by it, and S3
+ * and certificate checks are strict about it.
  */
 export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
   const skewed = readings.filter(({ aheadMs }) => Math.abs(aheadMs) > MAX_SKEW_MS);
@@ -23,7 +23,9 @@ export function clockChecks(readings: readonly ClockReading[]): DoctorCheck[] {
   return skewed.map(({ of, aheadMs }) => warned(`Clock of ${of}`, `${apart(aheadMs)} this machine's`));
 }
 
-/** Reads the clocks of the Restate nodes at these addresses. Only nodes with the admin role report their time. */
+/**
+ * Reads the clocks of the Restate nodes at these addresses. Only nodes with the admin role report their time.
+ */
 export async function readNodeClocks(
   { cluster, clock = systemClock }: { readonly cluster: RestateCluster; readonly clock?: Clock },
   addresses: readonly string[],

@@ -74,7 +74,9 @@ async function checkCluster(app: PlanApp & Endpoints): Promise<DoctorCheck[]> {
   }
 }
 
-/** Checks the state directory. No plan can be applied without it, because every apply writes a journal there. */
+/**
+ * Checks the state directory. No plan can be applied without it, because every apply writes a journal there.
+ */
 async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<DoctorCheck> {
   const { stateDir } = config;
   const check = `State directory ${stateDir}`;
@@ -84,7 +86,9 @@ async function stateCheck(app: PlanApp & Endpoints, config: AnyConfig): Promise<
     const open = openRuns(runs);
     const newest = open.at(-1);
     if (newest === undefined) return passed(check, plural(runs.length, 'run'));
-    const detail = `${open.length} ${inflect(open.length, 'run was', 'runs were')} not finished; resume the newest with \`vlog-dr runs resume ${newest.runId}\``;
+    const detail =
+      `${open.length} ${inflect(open.length, 'run was', 'runs were')} not finished; ` +
+      `resume the newest with \`vlog-dr runs resume ${newest.runId}\``;
     return warned(check, detail);
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
@@ -107,7 +111,10 @@ function toExitCode(checks: readonly DoctorCheck[]): ExitCode {
   return checks.every(({ state }) => state === 'ok') ? EXIT.done : EXIT.attention;
 }
 
-/** Checks whether a recovery could be run from this machine. It queries every component and makes no lasting change. */
+/**
+ * Checks whether a recovery could be run from this machine. It queries every component and makes no lasting
+ * change.
+ */
 async function examineCluster(app: Cli & Endpoints, { cluster, config }: Connection): Promise<DoctorCheck[]> {
   const [servers, observed, repository, clocks] = await Promise.all([
     Promise.all(
@@ -116,8 +123,8 @@ async function examineCluster(app: Cli & Endpoints, { cluster, config }: Connect
         check: await checkServer(cluster, server, `vlog-dr ${app.version}`),
       })),
     ),
-    // Reachability alone is not enough: a server may have missed a recovery, and a reachable MetaStore may have
-    // lost chains. Servers that belong to another cluster are reported individually, by `checkServer`.
+    // Reachability alone is not enough: a server may have missed a recovery, and a reachable MetaStore may
+    // have lost chains. Servers that belong to another cluster are reported individually, by `checkServer`.
     assess(cluster).catch((error: unknown) => asFailure(error).message),
     checkRepository(cluster),
     app.clocks(config),
@@ -148,7 +155,8 @@ async function checkServer(cluster: Cluster, server: LogServer, software: string
   if (place !== undefined && place !== status.location)
     return warned(
       check,
-      `it reports the location ${status.location}, but the configuration says ${place}, so copies would be spread incorrectly`,
+      `it reports the location ${status.location}, but the configuration says ${place}, ` +
+        'so copies would be spread incorrectly',
     );
   if (status.room !== undefined)
     return warned(check, `${DISK[status.room]} (to free space, see \`vlog-dr log trim --help\`)`);
@@ -194,8 +202,8 @@ async function checkRepository({ snapshots }: Cluster): Promise<DoctorCheck> {
 }
 
 /**
- * Checks whether the newest restore point could be restored now. It uses only fast checks: object names, manifests, and
- * the data that the nodes hold. `restore-point verify` reads every byte.
+ * Checks whether the newest restore point could be restored now. It uses only fast checks: object names,
+ * manifests, and the data that the nodes hold. `restore-point verify` reads every byte.
  */
 async function checkRestorePoint(connection: AnyConnection, now: number): Promise<DoctorCheck> {
   const check = 'Newest restore point';

@@ -26,8 +26,8 @@ interface RestateDoctorRequest {
 }
 
 /**
- * Checks whether a recovery could be run from this machine. It covers the nodes, the metadata store, the backups, and
- * who can stop and start the nodes.
+ * Checks whether a recovery could be run from this machine. It covers the nodes, the metadata store, the
+ * backups, and who can stop and start the nodes.
  */
 export async function examineRestate(request: RestateDoctorRequest): Promise<DoctorCheck[]> {
   const nodes = await request.cluster.observe();
@@ -98,7 +98,9 @@ function checkVersions(observed: readonly NodeEvidence[]): DoctorCheck[] {
     .flatMap(({ version }) => version ?? []);
   const untested = [...new Set(versions)].filter((version) => !TESTED_VERSIONS.test(version));
   if (untested.length === 0) return [];
-  const detail = `vlog-dr is tested with Restate 1.6 to 1.8, not with ${untested.join(', ')}: run a drill on that version first`;
+  const detail =
+    `vlog-dr is tested with Restate 1.6 to 1.8, not with ${untested.join(', ')}: ` +
+    'run a drill on that version first';
   return [warned('Restate version', detail)];
 }
 

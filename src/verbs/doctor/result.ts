@@ -7,7 +7,9 @@ export const doctorResultSchema = z.object({
       check: z.string(),
       /** Set for the checks that other checks or the exit code depend on. */
       part: z.enum(['server', 'repository']).exactOptional(),
-      /** `failed`: the problem prevents a recovery. `warning`: it will prevent one later, or makes one harder. */
+      /**
+       * `failed`: the problem prevents a recovery. `warning`: it will prevent one later, or makes one harder.
+       */
       state: z.enum(['ok', 'warning', 'failed']),
       detail: z.string(),
     }),

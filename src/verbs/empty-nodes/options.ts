@@ -5,7 +5,10 @@ export const emptyNodes = [
     path: 'empty-nodes',
     summary: 'move the data of Restate nodes aside, so that a restore can use them',
     description:
-      'A restore from the repository needs empty nodes, but nodes that return with new disks may provision themselves. This command stops such nodes, moves their data into a subdirectory, and starts them again. It deletes nothing, and refuses a cluster that has not lost data. Without --apply, it only prints the plan, which says what each node holds.',
+      'A restore from the repository needs empty nodes, but nodes that return with new disks may ' +
+      'provision themselves. This command stops such nodes, moves their data into a subdirectory, ' +
+      'and starts them again. It deletes nothing, and refuses a cluster that has not lost data. ' +
+      'Without --apply, it only prints the plan, which says what each node holds.',
     examples: ['vlog-dr empty-nodes', 'vlog-dr empty-nodes --set-aside n1 --apply'],
     options: [
       ['--set-aside <NODE>', "consent to moving this node's data aside; may be repeated", 'repeat'],

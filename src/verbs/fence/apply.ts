@@ -20,8 +20,8 @@ import {
 } from './plan.ts';
 
 /**
- * Fencing is the first step. After it, the old control plane cannot change anything on the fenced servers, so later
- * observations of them remain valid.
+ * Fencing is the first step. After it, the old control plane cannot change anything on the fenced servers, so
+ * later observations of them remain valid.
  */
 function fenceSteps(plan: Draft<FencePlan>): Procedure<Applying<FencePlan>, FenceResult> {
   const { servers, quarantine, generation } = plan;
@@ -42,7 +42,8 @@ function fenceSteps(plan: Draft<FencePlan>): Procedure<Applying<FencePlan>, Fenc
         name: 'set aside',
         describe:
           open.length > 0
-            ? `Seal these loglets, which are not in the chain: ${open.join('; ')}. Their entries are kept but not served.`
+            ? `Seal these loglets, which are not in the chain: ${open.join('; ')}. ` +
+              'Their entries are kept but not served.'
             : 'Check again, and seal any open loglet that is not in the chain.',
         run: ({ cluster, plan }) => setAside(cluster, plan),
       }),
@@ -58,7 +59,9 @@ async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerI
   const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
   if (refused.length > 0)
     throw new DrError('E_STALE_GENERATION', {
-      message: `${describeReplies(refused)}: these servers are now at a generation later than ${describeGeneration(plan.generation)}. No loglet was changed.`,
+      message:
+        `${describeReplies(refused)}: these servers are now at a generation later than ` +
+        `${describeGeneration(plan.generation)}. No loglet was changed.`,
     });
   const complaints = describeReplies(replies);
   if (complaints !== '')
@@ -67,8 +70,8 @@ async function adopt(cluster: Cluster, plan: FencePlan, behind: readonly ServerI
 }
 
 /**
- * Plans again after fencing, because a loglet that was outside the chain at planning time may have been dealt with
- * since.
+ * Plans again after fencing, because a loglet that was outside the chain at planning time may have been dealt
+ * with since.
  */
 async function setAside(cluster: Cluster, plan: FencePlan): Promise<ServerId[]> {
   const now = planFence({ observation: await observe(cluster), clusterName: plan.cluster.name });

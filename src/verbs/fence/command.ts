@@ -12,7 +12,9 @@ import { rest } from '../../system/retry.ts';
 import { fenceKind, planFence } from './apply.ts';
 import type { FencePlan } from './plan.ts';
 
-/** `fence`: moves servers that returned after a recovery to its generation, before any client can use them. */
+/**
+ * `fence`: moves servers that returned after a recovery to its generation, before any client can use them.
+ */
 export const fenceCommand: Command<PlanApp, 'fence'> = async (app, _, options) => {
   const connection = await app.connect();
   if (!options.flag('watch'))
@@ -47,8 +49,8 @@ export async function watch(
         app.out.line(document, text);
         trouble = '';
       } catch (error) {
-        // Another command may hold the lock right now. Keep watching, or this server and any that return later would
-        // stay unfenced.
+        // Another command may hold the lock right now. Keep watching, or this server and any that return
+        // later would stay unfenced.
         if (!(error instanceof DrError)) throw error;
         if (error.message !== trouble)
           app.reporter.warn(`Not fenced yet: ${error.message} Still watching, and will retry.`);

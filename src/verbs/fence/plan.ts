@@ -25,7 +25,8 @@ import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 import { endingText, interval, names, titleOf } from '../../plans/text.ts';
 
 /**
- * `fence`: moves returning servers to the current generation, and quarantines their loglets that are not in the chain.
+ * `fence`: moves returning servers to the current generation, and quarantines their loglets that are not in
+ * the chain.
  */
 export const fencePlanSchema = z.strictObject({
   ...planHead,
@@ -51,7 +52,8 @@ export const fencePlanSchema = z.strictObject({
       open: z.array(serverIdSchema),
       because: z.enum(['another loglet has its place', 'an earlier generation made it']),
       /**
-       * The positions that the loglet holds and the log lacks. Absent once `log dismiss` has marked them as handled.
+       * The positions that the loglet holds and the log lacks. Absent once `log dismiss` has marked them as
+       * handled.
        */
       entries: spanSchema.exactOptional(),
     }),
@@ -79,7 +81,8 @@ interface FencePlanInput {
 }
 
 /**
- * Finds the servers that are behind the cluster's generation, and the loglets outside the chain (protocol §5). Pure.
+ * Finds the servers that are behind the cluster's generation, and the loglets outside the chain (protocol
+ * §5). Pure.
  */
 export function draftFence({ observation, clusterName }: FencePlanInput): Draft<FencePlan> {
   const { generation = FIRST_GENERATION, registered } = generationsSeen(observation);
@@ -97,7 +100,9 @@ export function draftFence({ observation, clusterName }: FencePlanInput): Draft<
     observation.registerReadable &&
       registered !== undefined &&
       compareGenerations(registered, generation) < 0 &&
-      `The servers are at generation ${describeGeneration(generation)}, but the registers are at generation ${describeGeneration(registered)}, so a recovery is unfinished. Resume it, or run \`vlog-dr rebuild-metastore\` again.`,
+      `The servers are at generation ${describeGeneration(generation)}, ` +
+        `but the registers are at generation ${describeGeneration(registered)}, ` +
+        'so a recovery is unfinished. Resume it, or run `vlog-dr rebuild-metastore` again.',
   );
   const body: Omit<FencePlan, 'planId' | 'decision' | 'actions'> = {
     schemaVersion: 1,
@@ -174,8 +179,8 @@ function spanOfAll(copies: readonly LogletState[]): Span | undefined {
 }
 
 /**
- * Returns why a loglet is outside the chain, if it is. A loglet of the chain's own generation that follows the last
- * segment belongs to a reconfiguration in progress, and is left alone.
+ * Returns why a loglet is outside the chain, if it is. A loglet of the chain's own generation that follows
+ * the last segment belongs to a reconfiguration in progress, and is left alone.
  */
 function whyOutside(
   chain: Chain,
@@ -192,8 +197,8 @@ function whyOutside(
 }
 
 /**
- * Two cases need the operator's attention. A server that could not be fenced may still return and obey the old control
- * plane, and entries that are not in the log need to be reviewed.
+ * Two cases need the operator's attention. A server that could not be fenced may still return and obey the
+ * old control plane, and entries that are not in the log need to be reviewed.
  */
 export function hasUnresolved({ servers, quarantine }: FencePlan): boolean {
   const isOpen = servers.some(({ state }) => state === 'silent' || state === 'other cluster');
@@ -215,18 +220,24 @@ export function fenceText(plan: FencePlan): string {
 
 function outsideText(loglet: FencePlan['quarantine'][number]): string[] {
   const { logId, logletId, index, servers, because, open, entries } = loglet;
-  const line = `  Outside the chain: loglet ${logletId} of log ${logId}, segment ${index}, on ${names(servers)}: ${because}${open.length === 0 ? '; sealed' : ''}`;
+  const line =
+    `  Outside the chain: loglet ${logletId} of log ${logId}, segment ${index}, on ${names(servers)}: ` +
+    `${because}${open.length === 0 ? '; sealed' : ''}`;
   if (entries === undefined) return [line];
   return [
     line,
-    `     IT HOLDS ENTRIES ${interval(entries)} THAT THE LOG DOES NOT HAVE, and they may have been acknowledged. They are kept. \`${exportCommand(logId, logletId)}\` writes them to a file.`,
+    `     IT HOLDS ENTRIES ${interval(entries)} THAT THE LOG DOES NOT HAVE, and they may have been ` +
+      `acknowledged. They are kept. \`${exportCommand(logId, logletId)}\` writes them to a file.`,
   ];
 }
 
 function serverText(server: FencePlan['servers'][number]): string {
   const held = server.generation === undefined ? '' : `, generation ${describeGeneration(server.generation)}`;
   const detail = server.detail === undefined ? '' : `: ${server.detail}`;
-  return `  ${server.id}  ${server.state === 'silent' ? 'UNREACHABLE' : server.state.toUpperCase()}${held}${detail}`;
+  return (
+    `  ${server.id}  ${server.state === 'silent' ? 'UNREACHABLE' : server.state.toUpperCase()}` +
+    `${held}${detail}`
+  );
 }
 
 export function fencedText(plan: FencePlan, result: FenceResult): string {
@@ -234,7 +245,8 @@ export function fencedText(plan: FencePlan, result: FenceResult): string {
   return listOf(
     `Now at generation ${describeGeneration(plan.generation)}: ${names(result.fenced)}.`,
     result.sealedOn.length > 0 &&
-      `Loglets that are not in the chain were sealed on ${names(result.sealedOn)}. Their entries are kept but not served.`,
+      `Loglets that are not in the chain were sealed on ${names(result.sealedOn)}. ` +
+        'Their entries are kept but not served.',
     silent.length > 0 && `NOT FENCED: ${names(silent)} did not answer.`,
   ).join('\n');
 }

@@ -40,7 +40,10 @@ import type { LogResult } from '../rebuild-metastore/native/schema.ts';
 import { draftForceNewCluster, type ForceNewClusterInput, identifyRegisters } from './plan.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 
-/** A killed run can be resumed. A new run finds the earlier run's work either as evidence or as a serving cluster. */
+/**
+ * A killed run can be resumed. A new run finds the earlier run's work either as evidence or as a serving
+ * cluster.
+ */
 function forceNewClusterSteps(
   plan: Draft<ForceNewClusterPlan>,
 ): Procedure<ForceNewClusterApply, ForcedCluster> {
@@ -93,7 +96,9 @@ async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Pr
     const found = await admin.read({ origin, name }, { runId: journal.runId });
     if (canonicalJson(identifyRegisters(found.chains)) !== canonicalJson(registers))
       throw refusal('E_PLAN_OUT_OF_DATE', {
-        message: `The chains in ${name} have changed since the plan was made, so something is still writing to it.`,
+        message:
+          `The chains in ${name} have changed since the plan was made, ` +
+          'so something is still writing to it.',
         context: { survivor: name },
       });
     chains.push(...found.chains.map((chain) => ({ source: 'metastore' as const, name, chain })));
@@ -102,8 +107,8 @@ async function copySurvivors({ admin, plan, journal }: ForceNewClusterApply): Pr
 }
 
 /**
- * Checks that every member is serving and belongs to the new cluster, and that every register holds the installed chain
- * or a later one.
+ * Checks that every member is serving and belongs to the new cluster, and that every register holds the
+ * installed chain or a later one.
  */
 async function verifyMembers(
   { admin, cluster, plan }: ForceNewClusterApply,
@@ -122,7 +127,10 @@ async function verifyMembers(
         chain.generation.number < plan.rebuild.generation.number
       )
         throw new DrError('E_REGISTER_TAKEN', {
-          message: `The register of log ${logId} holds ${chain === undefined ? 'nothing' : `version ${chain.version}`} instead of version ${version}. The cluster that this run saved holds the correct version.`,
+          message:
+            `The register of log ${logId} holds ` +
+            `${chain === undefined ? 'nothing' : `version ${chain.version}`} instead of version ` +
+            `${version}. The cluster that this run saved holds the correct version.`,
         });
       await registers.proveWritable(logId);
     }
@@ -165,7 +173,8 @@ export const forceNewClusterKind: PlanKind<ForceNewClusterPlan> = {
 };
 
 /**
- * A returned old member or an unproven log gives `attention` rather than a refusal, because only a plan was requested.
+ * A returned old member or an unproven log gives `attention` rather than a refusal, because only a plan was
+ * requested.
  */
 function chooseExit(plan: ForceNewClusterPlan): ExitCode {
   const isClear = plan.problems.length === 0 && exitOfRebuild(plan.rebuild) === EXIT.done;
@@ -182,7 +191,9 @@ function forceNewClusterText(plan: ForceNewClusterPlan): string {
     ...placementText(plan),
     ...plan.stale.map(
       ({ logId, knew, segmentsUnknown }) =>
-        `Stale: for log ${logId}, ${knew === null ? 'it has no chain' : `it holds version ${knew}`}; ${plural(segmentsUnknown, 'segment')} that it lacks ${inflect(segmentsUnknown, 'comes', 'come')} from other evidence.`,
+        `Stale: for log ${logId}, ${knew === null ? 'it has no chain' : `it holds version ${knew}`}; ` +
+        `${plural(segmentsUnknown, 'segment')} that it lacks ` +
+        `${inflect(segmentsUnknown, 'comes', 'come')} from other evidence.`,
     ),
     ...reconcileText(plan),
     ...endingText(plan),
@@ -194,7 +205,10 @@ function titleText({ start, engine, rebuild, serving, additions }: ForceNewClust
   const count = serving.length + additions.length;
   if (engine === 'file') return `restore the registers as generation ${generation}`;
   if (start === 'running') return `serving members: ${serving.length}; wanted: ${count}`;
-  return `create a new ${metaStoreTraits(engine).fullNoun} of ${count + 1} members, as generation ${generation}`;
+  return (
+    `create a new ${metaStoreTraits(engine).fullNoun} of ${count + 1} members, ` +
+    `as generation ${generation}`
+  );
 }
 
 function memberText({ name, clientUrl, state, old, detail, ended }: PlannedMember): string {
@@ -235,7 +249,8 @@ function placementText({ placement }: ForceNewClusterPlan): string[] {
     location === null ? name : `${name} in ${location}`,
   );
   return [
-    `Its members: ${names.join(', ')}. It loses its majority with the loss of: ${fatalText(placement.fatal)}.`,
+    `Its members: ${names.join(', ')}. ` +
+      `It loses its majority with the loss of: ${fatalText(placement.fatal)}.`,
   ];
 }
 
@@ -262,7 +277,8 @@ function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
   const { product } = metaStoreTraits(plan.engine);
   const seconds = (result.durationMs / 1000).toFixed(1);
   return [
-    `${plan.cluster.name} has a MetaStore again, after ${seconds} s${result.logs.length === 0 ? '' : `, as generation ${describeGeneration(plan.rebuild.generation)}`}.`,
+    `${plan.cluster.name} has a MetaStore again, after ${seconds} s` +
+      `${result.logs.length === 0 ? '' : `, as generation ${describeGeneration(plan.rebuild.generation)}`}.`,
     ...result.members.map(({ name, clientUrl, state }) => `Member ${name} at ${clientUrl}: ${state}`),
     ...resultLines(plan.rebuild, result.logs),
     ...moved.map(

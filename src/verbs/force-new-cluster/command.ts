@@ -44,9 +44,9 @@ export const forceNewClusterCommand: Command<PlanApp, 'force-new-cluster'> = asy
 };
 
 /**
- * Replaces Restate's metadata store. For etcd, a new cluster is created on loopback from a copy of a survivor, and then
- * grown to its full size. For the built-in store, the surviving nodes' metadata is moved aside, a new store is
- * provisioned, and the nodes join it.
+ * Replaces Restate's metadata store. For etcd, a new cluster is created on loopback from a copy of a
+ * survivor, and then grown to its full size. For the built-in store, the surviving nodes' metadata is moved
+ * aside, a new store is provisioned, and the nodes join it.
  */
 async function forceRestate(
   app: PlanApp,
@@ -76,7 +76,10 @@ function survivorsIn(app: PlanApp, options: Options<'force-new-cluster'>): Survi
   return [...named('data directory', 'dataDir'), ...named('snapshot', 'snapshot')];
 }
 
-/** Only odd sizes are allowed: an even number of members tolerates no more failures than the odd number below it. */
+/**
+ * Only odd sizes are allowed: an even number of members tolerates no more failures than the odd number below
+ * it.
+ */
 const SIZES = ['1', '3', '5', '7'] as const;
 
 function wantedMembers(
@@ -90,11 +93,13 @@ function wantedMembers(
   const { hasFixedSize, fullNoun } = metaStoreTraits(kind);
   if (hasFixedSize && growTo !== members.length)
     throw usageError(
-      `A ${fullNoun} keeps its configured ${members.length} members, so --grow-to cannot change their number.`,
+      `A ${fullNoun} keeps its configured ${members.length} members, ` +
+        'so --grow-to cannot change their number.',
     );
   if (growTo <= members.length) return growTo;
   throw usageError(
-    `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, but only ${members.length} are configured.`,
+    `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, ` +
+      `but only ${members.length} are configured.`,
   );
 }
 
@@ -102,14 +107,20 @@ function foundText({ members, survivors, serving }: Remains | EtcdRemains): stri
   if (serving.length > 0) return `${serving.length} of ${members.length} members are serving`;
   const answering = members.filter(({ state }) => state !== 'silent').length;
   const readable = survivors.filter(({ contents }) => contents !== undefined).length;
-  return `${answering} of ${members.length} members answer, but none is serving; ${readable} survivors are readable`;
+  return (
+    `${answering} of ${members.length} members answer, but none is serving; ` +
+    `${readable} survivors are readable`
+  );
 }
 
 function requireEvidence({ observation, engine, survivors }: Remains): void {
   if (engine === 'file' && !observation.registerReadable)
     throw refusal('E_METASTORE_UNAVAILABLE', {
       message: 'The target MetaStore is unreachable.',
-      hint: 'Start an empty MetaStore at its address, in a new directory (see `vlog-dr serve metastore --help`), and pass any surviving directory of the old one with `--data-dir`.',
+      hint:
+        'Start an empty MetaStore at its address, ' +
+        'in a new directory (see `vlog-dr serve metastore --help`), ' +
+        'and pass any surviving directory of the old one with `--data-dir`.',
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw refusal('E_UNREACHABLE', {

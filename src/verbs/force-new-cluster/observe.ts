@@ -60,8 +60,9 @@ function chainsOf(survivors: readonly FoundSurvivor[]): ChainEvidence[] {
 }
 
 /**
- * Several clusters serve if an old majority has come back, or if a member was restored from a snapshot by itself. The one with the highest
- * generation is chosen, then the one with the newer chains, then the one with more members.
+ * Several clusters serve if an old majority has come back, or if a member was restored from a snapshot by
+ * itself. The one with the highest generation is chosen, then the one with the newer chains, then the one
+ * with more members.
  */
 async function servingCluster(
   { reporter }: Cluster,
@@ -102,9 +103,10 @@ function asRegisters(chains: readonly Chain[] = []): Pick<MetaStore, 'list' | 'g
 }
 
 /**
- * Chooses the survivor from which to create the new cluster: the one with the newest chains, then the one with the
- * highest revision. Anything missing from its chains comes from the other survivors and the loglets, so the choice
- * affects only the keys of other etcd users. Returns `undefined` if no survivor can be restored.
+ * Chooses the survivor from which to create the new cluster: the one with the newest chains, then the one
+ * with the highest revision. Anything missing from its chains comes from the other survivors and the loglets,
+ * so the choice affects only the keys of other etcd users. Returns `undefined` if no survivor can be
+ * restored.
  */
 function chooseSurvivor(survivors: readonly FoundSurvivor[]): FoundSurvivor | undefined {
   const usable = survivors.filter(({ contents }) => contents?.sound && contents.engine !== 'file');

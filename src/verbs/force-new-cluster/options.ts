@@ -5,7 +5,9 @@ export const forceNewCluster = [
     path: 'force-new-cluster',
     summary: 'replace a MetaStore that has permanently lost its majority',
     description:
-      'Creates a new MetaStore from a copy of the best surviving member, completes it from the servers, and grows it to its full size. Old members cannot take it over. Without --apply, it only prints the plan.',
+      'Creates a new MetaStore from a copy of the best surviving member, ' +
+      'completes it from the servers, and grows it to its full size. Old members cannot take it over. ' +
+      'Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr force-new-cluster --data-dir m2-copy --snapshot m1.db',
       'vlog-dr force-new-cluster --grow-to 3 --old-metastore-destroyed --apply',

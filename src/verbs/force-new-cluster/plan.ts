@@ -35,7 +35,10 @@ export interface ForceNewClusterInput {
   readonly tolerance?: Tolerance;
 }
 
-/** Plans the steps that bring back a MetaStore (protocol §5). Pure: the same evidence gives a byte-identical plan. */
+/**
+ * Plans the steps that bring back a MetaStore (protocol §5). Pure: the same evidence gives a byte-identical
+ * plan.
+ */
 export function draftForceNewCluster(
   input: ForceNewClusterInput,
   planRebuild: (input: PlanInput) => RebuildPlan,
@@ -87,14 +90,16 @@ export function draftForceNewCluster(
     problems: listOf(
       ...findProblems(body),
       losses &&
-        `With its members in these locations, the MetaStore may lose its majority after the loss of ${describeLosses(losses)}, which the configuration requires it to survive.`,
+        'With its members in these locations, the MetaStore may lose its majority after the loss ' +
+          `of ${describeLosses(losses)}, which the configuration requires it to survive.`,
     ),
     assumptions: listAssumptions(body),
   };
 }
 
 /**
- * Includes existing members that are unreachable. They neither serve nor get added, but they count in the quorum size.
+ * Includes existing members that are unreachable. They neither serve nor get added, but they count in the
+ * quorum size.
  */
 function placedMembers({ remains }: ForceNewClusterInput, { first, serving, additions }: Placement) {
   const peers = new Set(remains.serving.flatMap((one) => one.peers));
@@ -136,7 +141,8 @@ function findProblems(plan: Body): string[] {
   const { start, members, serving, additions, survivors } = plan;
   const { describeOldMember, describeAbandoned, replacementAdvice } = metaStoreTraits(plan.engine);
   const placed = new Set([...serving, ...additions].map(({ name }) => name));
-  // These are only reported. If the cluster still has its majority, replacing one is routine etcd maintenance.
+  // These are only reported. If the cluster still has its majority, replacing one is routine etcd
+  // maintenance.
   const missing = members.filter(
     (one) => start === 'running' && one.state === 'silent' && !placed.has(one.name),
   );
@@ -153,7 +159,8 @@ function findProblems(plan: Body): string[] {
       .map(({ name, clientUrl, clusterId = '?' }) => describeOldMember(`${name} at ${clientUrl}`, clusterId)),
     ...missing.map(
       ({ name, clientUrl }) =>
-        `${name} at ${clientUrl} is unreachable. The other members have a majority. Start it, ${replacementAdvice}.`,
+        `${name} at ${clientUrl} is unreachable. The other members have a majority. ` +
+        `Start it, ${replacementAdvice}.`,
     ),
     ...abandoned.flatMap(({ name, otherKeys }) => describeAbandoned?.(name, otherKeys) ?? []),
   ];
@@ -165,7 +172,8 @@ function listAssumptions({ engine, rebuild, start, members }: Body): readonly st
   return listOf(
     ...rebuild.assumptions,
     silent.length > 0 &&
-      `The unreachable members (${silent.map(({ name }) => name).join(', ')}) are really down, and not merely unreachable from this machine. If a majority is still running, no recovery is needed.`,
+      `The unreachable members (${silent.map(({ name }) => name).join(', ')}) are really down, and not ` +
+        'merely unreachable from this machine. If a majority is still running, no recovery is needed.',
     metaStoreTraits(engine).assumption,
   );
 }

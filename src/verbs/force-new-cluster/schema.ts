@@ -18,7 +18,8 @@ export const forceNewClusterPlanSchema = z.strictObject({
   kind: z.literal('force-new-cluster'),
   engine: z.enum(['etcd', 'zookeeper', 'file']),
   /**
-   * The starting point for the registers: a survivor's copy, an empty store, or the members that are already serving.
+   * The starting point for the registers: a survivor's copy, an empty store, or the members that are already
+   * serving.
    */
   start: z.enum(['survivor', 'empty', 'running']),
   hands: z.enum(['tool', 'operator']),
@@ -30,7 +31,10 @@ export const forceNewClusterPlanSchema = z.strictObject({
   ),
   token: z.string(),
   ...placementShape,
-  /** The members' locations, and the failures that would cost the majority. Absent for a MetaStore without members. */
+  /**
+   * The members' locations, and the failures that would cost the majority. Absent for a MetaStore without
+   * members.
+   */
   placement: memberPlacementSchema.exactOptional(),
   /** The chains, their generation and their proof, as `rebuild-metastore` plans them. */
   rebuild: planSchema,

@@ -34,7 +34,8 @@ export const diffCommand: Command<App, 'history diff'> = async (app, _, options)
   const open = (wanted: string) => openMoment(app, connection, { wanted, nearestProven: false });
   const from = await resolveMoment(connection, '--from', fromText);
   const to = toText && (await resolveMoment(connection, '--to', toText));
-  // Two past moments can be compared without the cluster, which then only supplies records that are not archived.
+  // Two past moments can be compared without the cluster, which then only supplies records that are not
+  // archived.
   let view: ClusterView | undefined;
   if (to === undefined) view = await viewCluster(connection);
   else if (hasCriteria(criteria)) view = await ignorePortError(() => viewCluster(connection));

@@ -4,7 +4,8 @@ export const history = [
     args: '[SQL]',
     summary: 'run SQL on a past moment of a Restate cluster',
     description:
-      'Loads the moment from the repository into a temporary node, which never calls a deployment. Without SQL, it prints the address of that node and keeps it running until it is interrupted.',
+      'Loads the moment from the repository into a temporary node, which never calls a deployment. ' +
+      'Without SQL, it prints the address of that node and keeps it running until it is interrupted.',
     examples: [
       `vlog-dr history query --at "1 hour ago" "SELECT service_key, value_utf8 FROM state WHERE service_name = 'cart'"`,
       'vlog-dr history query --at nightly --format csv "SELECT * FROM sys_invocation_status"',
@@ -22,7 +23,8 @@ export const history = [
     path: 'history diff',
     summary: 'list the objects of a Restate service whose state has changed',
     description:
-      'Compares the state of a virtual object or workflow at a past moment with its state in the running cluster, or at a later moment. It prints both values of everything that differs.',
+      'Compares the state of a virtual object or workflow at a past moment with its state in the ' +
+      'running cluster, or at a later moment. It prints both values of everything that differs.',
     examples: [
       'vlog-dr history diff --service cart --from "1 hour ago"',
       'vlog-dr history diff --service cart --from nightly --to 2026-03-01T14:05:00Z --handler merge',
@@ -44,7 +46,8 @@ export const history = [
     args: '<SERVICE> <KEY>',
     summary: 'list the calls and state changes of one Restate object',
     description:
-      'Reads the record archive, and needs neither the cluster nor a temporary node. Use it to find the moment at which an object was damaged.',
+      'Reads the record archive, and needs neither the cluster nor a temporary node. ' +
+      'Use it to find the moment at which an object was damaged.',
     examples: ['vlog-dr history show cart alice', 'vlog-dr history show cart alice --from "2 hours ago"'],
     options: [
       ['--from <MOMENT>', 'begin at this time or restore point (default: the start of the archive)'],

@@ -28,7 +28,8 @@ export const queryCommand: Command<App, 'history query'> = async (app, [sql], op
   const head = { schemaVersion: 1, at: selection.at, verdict: selection.proof ? 'proven' : 'unproven' };
   if (selection.proof === undefined)
     app.reporter.note(
-      'Messages between partitions were in flight at this moment, so two partitions may disagree about one. --nearest-proven avoids that.',
+      'Messages between partitions were in flight at this moment, ' +
+        'so two partitions may disagree about one. --nearest-proven avoids that.',
     );
   if (sql === undefined) {
     const { adminUrl } = moment.node;

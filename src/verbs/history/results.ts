@@ -4,7 +4,10 @@ import { changeSchema, objectValuesSchema, valueSchema } from '../restore/restat
 
 const momentSchema = z.object({
   at: z.number(),
-  /** Each partition is exact either way. If the cut is unproven, partitions may disagree about a message in flight. */
+  /**
+   * Each partition is exact either way. If the cut is unproven, partitions may disagree about a message in
+   * flight.
+   */
   verdict: z.enum(['proven', 'unproven']),
 });
 
@@ -59,7 +62,9 @@ export const historyShowSchema = z.object({
         'edit',
       ]),
       invocation: z.string().exactOptional(),
-      /** Absent for an edit, and if the call precedes the range. The event may then belong to another service. */
+      /**
+       * Absent for an edit, and if the call precedes the range. The event may then belong to another service.
+       */
       handler: z.string().exactOptional(),
       deployment: z.string().exactOptional(),
       argument: valueSchema.exactOptional(),
@@ -67,7 +72,9 @@ export const historyShowSchema = z.object({
       runAt: z.number().exactOptional(),
       name: z.string().exactOptional(),
       value: valueSchema.exactOptional(),
-      /** The whole state that an edit writes. Restate ignores a conditional edit if the object has changed. */
+      /**
+       * The whole state that an edit writes. Restate ignores a conditional edit if the object has changed.
+       */
       state: z.array(z.object({ name: z.string(), value: valueSchema })).exactOptional(),
       isConditional: z.boolean().exactOptional(),
     }),

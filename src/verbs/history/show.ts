@@ -32,7 +32,9 @@ export const showCommand: Command<App, 'history show'> = async (app, [service = 
   if (archive === undefined || histories.length === 0)
     throw new DrError('E_NOT_RESTORABLE', {
       message: 'The repository has no record archive of that time, so it has no history of single objects.',
-      hint: '`vlog-dr backup --follow --data` archives the records. `history diff` also works with restore points.',
+      hint:
+        '`vlog-dr backup --follow --data` archives the records. ' +
+        '`history diff` also works with restore points.',
     });
   const object = toObjectId(key, options.text('scope'));
   const stage = app.reporter.stage('reading the archive');
@@ -50,7 +52,8 @@ export const showCommand: Command<App, 'history show'> = async (app, [service = 
       ...(events.length > 0
         ? formatTimeline(timeline, app.out)
         : [
-            `The archive has no call or edit of ${escapeText(service)} ${formatObject(object)} in this range.`,
+            `The archive has no call or edit of ${escapeText(service)} ${formatObject(object)} ` +
+              'in this range.',
           ]),
       archivedUntil !== null && `The archive is complete up to ${formatTime(archivedUntil)}.`,
       ...problems.map((problem) => `ATTENTION: ${problem}`),
@@ -67,7 +70,8 @@ function describeBreaks(
   return histories.slice(1).flatMap(({ start: { at, reason } }, index) => {
     if (at < from || (histories[index]?.completeUntil ?? 0) > to) return [];
     return reason === 'diverged'
-      ? `A recovery or a rollback changed the logs before ${formatTime(at)}. Events around that time may be missing, repeated, or no longer in effect.`
+      ? `A recovery or a rollback changed the logs before ${formatTime(at)}. ` +
+          'Events around that time may be missing, repeated, or no longer in effect.'
       : `The archive has a gap before ${formatTime(at)}, so events may be missing.`;
   });
 }
@@ -100,8 +104,10 @@ function formatTimeline({ events, omitted }: Timeline, out: Output): string[] {
     omitted > 0 && `${omitted} earlier events are not listed. Raise --limit, or pass --to.`,
     `${formatLongTable(out, ['TIME', 'HANDLER', 'EVENT'], rows)}\n`,
     shown.some(({ activity, call }) => activity.kind !== 'edit' && call === undefined) &&
-      'A "?" marks a call that was made before this range. It may belong to another service with the same key, or to another object of the same scope.',
-    'To restore the state before a change, pass a time before it to `restore --to`. One millisecond is enough.',
+      'A "?" marks a call that was made before this range. ' +
+        'It may belong to another service with the same key, or to another object of the same scope.',
+    'To restore the state before a change, pass a time before it to `restore --to`. ' +
+      'One millisecond is enough.',
   );
 }
 

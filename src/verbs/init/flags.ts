@@ -11,7 +11,10 @@ const NATIVE = ['native', 'new', 'recover native'] as const;
 const DIALLED_RESTATE = ['restate', 'recover restate'] as const;
 const RESTATE = [...DIALLED_RESTATE, 'kubernetes'] as const;
 
-/** The modes in which each flag has an effect, and why it has none in the others. Unlisted flags apply to every mode. */
+/**
+ * The modes in which each flag has an effect, and why it has none in the others. Unlisted flags apply to
+ * every mode.
+ */
 const APPLIES: readonly (readonly [OptionName<'init'>, modes: readonly InitMode[], otherwise: string])[] = [
   [
     'address',
@@ -35,7 +38,10 @@ const APPLIES: readonly (readonly [OptionName<'init'>, modes: readonly InitMode[
   ['repoIdentity', RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
 ];
 
-/** The modes in which earlier releases accepted a flag and ignored it. Scripts that pass it there must keep working. */
+/**
+ * The modes in which earlier releases accepted a flag and ignored it. Scripts that pass it there must keep
+ * working.
+ */
 function wasIgnored(name: string, mode: InitMode): boolean {
   if (name === 'address') return mode === 'recover native';
   if (name === 'clusterId') return mode !== 'new';
@@ -51,7 +57,10 @@ export function reportUnusedFlags({ reporter }: Cli, options: Options<'init'>, m
   }
 }
 
-/** Scripts pass some global flags to every command, so those that `init` cannot use are reported but not refused. */
+/**
+ * Scripts pass some global flags to every command, so those that `init` cannot use are reported but not
+ * refused.
+ */
 export function warnOfIgnoredFlags(
   { reporter }: Cli,
   options: Options<'init'>,

@@ -15,7 +15,10 @@ import { listNodes } from './restate.ts';
 import { type Driver, type Found, findStoredCluster } from './storedClusters.ts';
 import { completeConfig, type InitApp, outputFile } from './write.ts';
 
-/** `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags to it. */
+/**
+ * `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags
+ * to it.
+ */
 export async function initFromRepository(
   app: InitApp,
   options: Options<'init'>,
@@ -47,14 +50,17 @@ function describeResult(config: AnyConfig, { cluster: { saved } }: Found, isNew:
   const { file, cluster } = config;
   return listOf(
     saved === undefined
-      ? `${file} describes cluster ${cluster.name}. The repository has no saved configuration, so the nodes were taken from the newest backup.`
+      ? `${file} describes cluster ${cluster.name}. ` +
+          'The repository has no saved configuration, so the nodes were taken from the newest backup.'
       : `${file} is the configuration of cluster ${cluster.name} as of ${momentText(saved.savedAt)}.`,
     isNew &&
       config.driver === 'native' &&
-      `It has the new cluster id ${config.cluster.id}. Start the MetaStore and the LogServers on empty directories with this id.`,
+      `It has the new cluster id ${config.cluster.id}. ` +
+        'Start the MetaStore and the LogServers on empty directories with this id.',
     config.driver === 'restate' &&
       config.partitionSnapshots === undefined &&
-      'It has no `partitionSnapshots`. If the nodes have a snapshot destination, a restore needs that setting.',
+      'It has no `partitionSnapshots`. ' +
+        'If the nodes have a snapshot destination, a restore needs that setting.',
   ).join('\n');
 }
 
@@ -67,7 +73,10 @@ async function draftFromBackup(
   if (cluster.nodes === undefined)
     throw new DrError('E_CONFIG', {
       message: `${access.url} holds no readable configuration for cluster ${cluster.id}. No file was written.`,
-      hint: 'For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the identity (`--repo-identity`). Otherwise describe the servers with `--address` or `--new`, and pass `--repository` instead of `--from-repository`.',
+      hint:
+        'For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the ' +
+        'identity (`--repo-identity`). Otherwise describe the servers with `--address` or `--new`, ' +
+        'and pass `--repository` instead of `--from-repository`.',
     });
   const { clusterName, fingerprint, nodes: all } = cluster.nodes;
   const nodes = all.map(({ name, address }) => ({ name, address: address.replace(/\/+$/, '') }));
@@ -87,8 +96,9 @@ async function draftFromBackup(
 }
 
 /**
- * Asks the operator to confirm the addresses and commands, because later commands send credentials to those addresses
- * and run those commands. Anyone with write access to an unsigned repository could have chosen them.
+ * Asks the operator to confirm the addresses and commands, because later commands send credentials to those
+ * addresses and run those commands. Anyone with write access to an unsigned repository could have chosen
+ * them.
  */
 async function confirmContents(app: Cli, config: AnyConfig, { url, signed }: Repository): Promise<void> {
   const lines = listOf(

@@ -30,7 +30,8 @@ export async function initNew(app: Cli & Files, options: Options<'init'>): Promi
   const written = await describeCluster(app, options, app.random.uuid(), logServers);
   const { file, cluster } = written;
   const next =
-    'start the MetaStore and the LogServers with this id, and admit each LogServer. See docs/operations/running-a-cluster.md.';
+    'start the MetaStore and the LogServers with this id, and admit each LogServer. ' +
+    'See docs/operations/running-a-cluster.md.';
   app.out.result(
     written,
     () => `${file} describes the new cluster ${cluster.name}. Its id is ${cluster.id}.`,
@@ -68,7 +69,10 @@ export async function initFromServer(app: InitApp, options: Options<'init'>): Pr
   return EXIT.done;
 }
 
-/** Asks for the MetaStore and the name if no flag gives them, and writes the file only if it is a valid configuration. */
+/**
+ * Asks for the MetaStore and the name if no flag gives them, and writes the file only if it is a valid
+ * configuration.
+ */
 async function describeCluster(
   app: Cli & Files,
   options: Options<'init'>,
@@ -94,7 +98,8 @@ export function readMetaStore(address: string): NonNullable<ReturnType<typeof pa
   const metaStore = parseMetaStore(address);
   if (metaStore !== undefined) return metaStore;
   throw usageError(
-    `${describeValue(address)} is not a valid MetaStore address. Use ${METASTORE_FORMS}. No file was written.`,
+    `${describeValue(address)} is not a valid MetaStore address. Use ${METASTORE_FORMS}. ` +
+      'No file was written.',
   );
 }
 
@@ -106,7 +111,10 @@ export function listCredentials(app: Files, options: Options<'init'>): DraftCred
   );
 }
 
-/** Returns the location of every server that a descriptor names. No proof would hold if the configuration omitted one. */
+/**
+ * Returns the location of every server that a descriptor names. No proof would hold if the configuration
+ * omitted one.
+ */
 async function findServersInDescriptors(server: LogServer): Promise<Map<ServerId, string>> {
   const found = new Map<ServerId, string>();
   for await (const line of server.inventory()) {

@@ -3,7 +3,11 @@ export const init = [
     path: 'init',
     summary: 'write a configuration file',
     description:
-      "Queries one running server for the cluster's identity and members, and prompts for anything that is missing. With --new, it describes a native cluster that does not exist yet, and contacts no server. With --from-repository, it recovers the configuration of a native or Restate cluster from its backups, and the other flags replace saved settings. It never overwrites a file, and reports every flag that has no effect.",
+      "Queries one running server for the cluster's identity and members, and prompts for anything " +
+      'that is missing. With --new, it describes a native cluster that does not exist yet, ' +
+      'and contacts no server. With --from-repository, it recovers the configuration of a ' +
+      'native or Restate cluster from its backups, and the other flags replace saved settings. ' +
+      'It never overwrites a file, and reports every flag that has no effect.',
     examples: [
       'vlog-dr init --address https://s1:7070 --token-file token --ca-file ca.pem',
       'vlog-dr init --driver restate --address http://n1:5122',
@@ -17,7 +21,8 @@ export const init = [
       ['--driver <KIND>', 'native (default) or restate'],
       [
         '--address <URL>',
-        'the address of any LogServer, or of any Restate node (port 5122); with --from-repository, of all new Restate nodes, separated by commas',
+        'the address of any LogServer, or of any Restate node (port 5122); with --from-repository, ' +
+          'of all new Restate nodes, separated by commas',
       ],
       ['--etcd <URL>', 'Restate: an address of the etcd that holds its metadata; may be repeated', 'repeat'],
       ['--kubernetes <NAMESPACE>', 'discover the Restate pods in NAMESPACE, or in NAMESPACE/STATEFULSET'],
@@ -25,11 +30,13 @@ export const init = [
       ['--server <ID=URL>', 'the address of a LogServer; may be repeated', 'repeat'],
       [
         '--new',
-        'describe a new native cluster, from --name, --metastore and --server; with --from-repository, give the recovered configuration a new cluster id',
+        'describe a new native cluster, from --name, --metastore and --server; with --from-repository, ' +
+          'give the recovered configuration a new cluster id',
       ],
       [
         '--location <ID=REGION/ZONE/RACK>',
-        'with --new or --from-repository: the location of a LogServer (default: local/z1/r1); may be repeated',
+        'with --new or --from-repository: the location of a LogServer (default: ' +
+          'local/z1/r1); may be repeated',
         'repeat',
       ],
       ['--ca-file <FILE>', 'the CA certificates with which to verify the servers'],

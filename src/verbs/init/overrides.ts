@@ -10,7 +10,10 @@ import { listCredentials, readMetaStore } from './native.ts';
 import { parseAddress, parseRoutes, readTlsFiles } from './restate.ts';
 import { outputFile, pathInConfig } from './write.ts';
 
-/** Lists the changes that make a saved configuration work on this machine. `access` is how it reached the repository. */
+/**
+ * Lists the changes that make a saved configuration work on this machine. `access` is how it reached the
+ * repository.
+ */
 export async function listOverrides(
   app: Cli & Files,
   options: Options<'init'>,
@@ -64,7 +67,8 @@ async function overrideKeys(
     !(await app.exists(resolve(before.file)));
   if (isKeyLost)
     app.reporter.warn(
-      `The private key ${before?.file} is not on this machine, so the configuration can only read the repository. A restore also writes to it: set \`repository.keys.file\` first.`,
+      `The private key ${before?.file} is not on this machine, so the configuration can only read ` +
+        'the repository. A restore also writes to it: set `repository.keys.file` first.',
     );
   return listOf<ConfigEdit>(
     [['repository', 'keys', 'trusted'], [...new Set([...(before?.trusted ?? []), ...keys.trusted])]],

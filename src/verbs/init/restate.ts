@@ -18,8 +18,8 @@ import { mergeNewest } from '../../engines/restate/observe/observeLogs.ts';
 import { type InitApp, writeConfig } from './write.ts';
 
 /**
- * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from the
- * operator.
+ * `init --driver restate`: discovers the configuration through one node. Only the repository has to come from
+ * the operator.
  */
 export async function initRestate(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
   const message = 'Fabric address of any node (http://HOST:5122):';
@@ -32,7 +32,9 @@ export async function initRestate(app: InitApp, options: Options<'init'>): Promi
   const name = answers[0]?.ident.clusterName;
   if (name === undefined)
     throw new DrError('E_UNREACHABLE', {
-      message: `No Restate node answers at ${address}: ${replies.silent.map(({ reason }) => reason).join('; ')}. No file was written.`,
+      message:
+        `No Restate node answers at ${address}: ${replies.silent.map(({ reason }) => reason).join('; ')}. ` +
+        'No file was written.',
       hint: replies.silent.some(({ accessFailure }) => accessFailure !== undefined)
         ? 'The server refused the connection. Check --ca-file, --cert-file and --key-file.'
         : 'Use the fabric address of a node (port 5122 by default), not the address of its admin API.',
@@ -66,8 +68,8 @@ export async function initRestate(app: InitApp, options: Options<'init'>): Promi
 }
 
 /**
- * A node's data directory is the subdirectory of its `base-dir` that has the node's name. If `base-dir` is unset or
- * relative, only the path of the node's unix socket shows where that is.
+ * A node's data directory is the subdirectory of its `base-dir` that has the node's name. If `base-dir` is
+ * unset or relative, only the path of the node's unix socket shows where that is.
  */
 function dataDirOf(
   { id, name }: ClusterNode,
@@ -83,7 +85,10 @@ function dataDirOf(
   return directory.startsWith('/') && directory.endsWith(`/${name}`) ? { dataDir: directory } : {};
 }
 
-/** `init --kubernetes`: discovers a Restate cluster's pods and volumes, and queries its nodes through port-forwards. */
+/**
+ * `init --kubernetes`: discovers a Restate cluster's pods and volumes, and queries its nodes through
+ * port-forwards.
+ */
 export async function initKubernetes(app: InitApp, options: Options<'init'>): Promise<ExitCode> {
   const [, namespace, statefulSet] =
     /^([a-z0-9][a-z0-9-]*)(?:\/([a-z0-9.-]+))?$/.exec(options.text('kubernetes') ?? '') ?? [];
@@ -113,7 +118,8 @@ export async function initKubernetes(app: InitApp, options: Options<'init'>): Pr
   app.out.result(
     { file, cluster: { id: listed?.fingerprint.toString() ?? '', name }, logServers: listNodes(listed) },
     () =>
-      `${file} describes Restate cluster ${name} with ${plural(nodes.length, 'pod')} in namespace ${namespace}.`,
+      `${file} describes Restate cluster ${name} with ${plural(nodes.length, 'pod')} ` +
+      `in namespace ${namespace}.`,
     nextCommand('doctor', '--config', file),
   );
   return EXIT.done;
@@ -123,12 +129,15 @@ function requireOneCluster(namespace: string, { answers, silent }: ReturnType<ty
   const [name, ...others] = new Set(answers.map(({ ident }) => ident.clusterName));
   if (name === undefined)
     throw new DrError('E_UNREACHABLE', {
-      message: `No Restate pod in namespace ${namespace} answers: ${[...new Set(silent.map(({ reason }) => reason))].join('; ')}. No file was written.`,
+      message:
+        `No Restate pod in namespace ${namespace} answers: ` +
+        `${[...new Set(silent.map(({ reason }) => reason))].join('; ')}. No file was written.`,
       hint: `Check the pods with \`kubectl -n ${namespace} get pods\`.`,
     });
   if (others.length === 0) return name;
   throw usageError(
-    `Namespace ${namespace} runs several Restate clusters (${[name, ...others].join(', ')}). Choose one with --kubernetes ${namespace}/STATEFULSET.`,
+    `Namespace ${namespace} runs several Restate clusters (${[name, ...others].join(', ')}). ` +
+      `Choose one with --kubernetes ${namespace}/STATEFULSET.`,
   );
 }
 
@@ -162,8 +171,8 @@ export function readTlsFiles(app: Files, options: Options<'init'>): Route['tls']
 }
 
 /**
- * Observes the cluster. If the node at `address` advertises another address, connections to the advertised address are
- * routed to `address`.
+ * Observes the cluster. If the node at `address` advertises another address, connections to the advertised
+ * address are routed to `address`.
  */
 export async function discoverRoutes(
   app: Endpoints,
@@ -200,7 +209,8 @@ async function findMetaStore(
   settings: readonly NodeSettings[],
 ): Promise<RestateConfigInput['metaStore']> {
   const stated = options.texts('etcd');
-  // Collect every etcd address that any node lists, because a starting node can exit if just one of them is down.
+  // Collect every etcd address that any node lists, because a starting node can exit if just one of them is
+  // down.
   const endpoints = stated.length > 0 ? stated : [...new Set(settings.flatMap(({ etcd }) => etcd))];
   if (endpoints.length > 0) return { kind: 'etcd', endpoints };
   const isBuiltIn = answers.some(({ ident }) => ident.roles.includes('metadata-server'));

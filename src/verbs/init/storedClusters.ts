@@ -45,8 +45,8 @@ export async function findStoredCluster(
 ): Promise<Found> {
   const access = await resolveRepository(app, options);
   const id = options.text('clusterId')?.toLowerCase();
-  // The lost configuration may have had `retention`. If the repository looks empty, this therefore also reads the
-  // object versions that delete markers hide.
+  // The lost configuration may have had `retention`. If the repository looks empty, this therefore also reads
+  // the object versions that delete markers hide.
   const versioned: RepositoryConfig = { ...access, retention: { mode: 'governance', days: 36_500 } };
   for (const config of [access, versioned]) {
     const repository = keyless(await app.openRepository(config));
@@ -119,7 +119,8 @@ function choose(
   if (only !== undefined && others.length === 0) return only;
   throw usageError(
     only === undefined
-      ? `No cluster in ${url} matches --driver, --new, --name and --cluster-id. It holds ${all.map(describe).join('; ')}.`
+      ? `No cluster in ${url} matches --driver, --new, --name and --cluster-id. ` +
+          `It holds ${all.map(describe).join('; ')}.`
       : `${url} holds several clusters: ${matching.map(describe).join('; ')}. Select one with --cluster-id.`,
   );
 }

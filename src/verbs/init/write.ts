@@ -13,14 +13,19 @@ export function outputFile(app: Files, options: Options<'init'>): string {
   return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');
 }
 
-/** Files next to the configuration get relative paths, so that the directory can be copied to other machines. */
+/**
+ * Files next to the configuration get relative paths, so that the directory can be copied to other machines.
+ */
 export function pathInConfig(app: Files, options: Options<'init'>, given: string): string {
   const directory = outputFile(app, options).replace(/[^/]*$/, '');
   const path = app.absolute(given);
   return path.startsWith(directory) ? path.slice(directory.length) : path;
 }
 
-/** Adds the settings that flags give in every mode. Throws `E_CONFIG` if the next command would reject the result. */
+/**
+ * Adds the settings that flags give in every mode. Throws `E_CONFIG` if the next command would reject the
+ * result.
+ */
 export function completeConfig(
   app: Cli & Files,
   options: Options<'init'>,

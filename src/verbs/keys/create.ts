@@ -17,8 +17,8 @@ export const keyMadeSchema = z.object({
 });
 
 /**
- * `keys create`: creates a cluster's first key. It only writes the key file, because the configuration decides which
- * keys are trusted.
+ * `keys create`: creates a cluster's first key. It only writes the key file, because the configuration
+ * decides which keys are trusted.
  */
 export const keysCreateCommand: Command<KeysApp, 'keys create'> = async (app, _, options) => {
   if (options.flag('encryption')) return createIdentity(app, options);
@@ -32,7 +32,8 @@ export const keysCreateCommand: Command<KeysApp, 'keys create'> = async (app, _,
     'Add these lines under `repository:` in the configuration of every machine, starting with this one:',
     ...draftKeys({ trusted: [key], file: configured }, { isNew: true }),
     '',
-    'From then on, only signed objects are trusted. To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
+    'From then on, only signed objects are trusted. ' +
+      'To keep existing backups, run `vlog-dr keys revoke unsigned --confirm`.',
     'Run it again when the last machine has the key.',
   ]);
 };
@@ -62,15 +63,18 @@ async function createIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
   const keys = config.repository?.keys;
   if (keys === undefined)
     throw usageError(
-      'Encryption requires a signing key. Run `vlog-dr keys create` first, and add the lines that it prints to the configuration.',
+      'Encryption requires a signing key. ' +
+        'Run `vlog-dr keys create` first, and add the lines that it prints to the configuration.',
     );
   if (keys.recipients !== undefined)
     throw usageError(
-      'The configuration already has recipients. Use `vlog-dr keys rotate --encryption` to create the next one.',
+      'The configuration already has recipients. ' +
+        'Use `vlog-dr keys rotate --encryption` to create the next one.',
     );
   const { key, file, configured } = await makeIdentity(app, options);
   return print(app, { key, file }, [
-    `Wrote the identity to ${file}. Encrypted backups cannot be read without it, so keep a copy outside this cluster and its repository.`,
+    `Wrote the identity to ${file}. Encrypted backups cannot be read without it, ` +
+      'so keep a copy outside this cluster and its repository.',
     '',
     'Copy the file to every machine, then add these lines under `keys:` in each configuration:',
     ...draftKeys({ recipients: [key], identity: configured }, { isNew: false }),
@@ -90,7 +94,8 @@ async function rotateIdentity(app: KeysApp, options: KeyOptions): Promise<ExitCo
   const { key, file } = await makeIdentity(app, options);
   return print(app, { key, file }, [
     `Wrote the next identity to ${file}. Follow these steps in order:`,
-    `1. Copy it to every machine, and append it to the old identity file: \`cat ${shellText([file])} >> ${shellText([identity])}\``,
+    '1. Copy it to every machine, and append it to the old identity file: ' +
+      `\`cat ${shellText([file])} >> ${shellText([identity])}\``,
     `2. Replace the old key with '${key}' in \`repository.keys.recipients\` on every machine.`,
     'Keep the old identity: existing backups cannot be read without it.',
   ]);

@@ -9,7 +9,8 @@ export const keys = [
     path: 'keys create',
     summary: "create the key that signs or encrypts this cluster's backups",
     description:
-      'Writes a private key to a new file, and prints the lines to add to the configuration. Create the signing key first, and then, if you want encryption, an identity with --encryption.',
+      'Writes a private key to a new file, and prints the lines to add to the configuration. ' +
+      'Create the signing key first, and then, if you want encryption, an identity with --encryption.',
     examples: ['vlog-dr keys create', 'vlog-dr keys create --encryption'],
     options: [OUT, ENCRYPTION],
     load: async () => (await import('./create.ts')).keysCreateCommand,
@@ -18,7 +19,8 @@ export const keys = [
     path: 'keys list',
     summary: "show which keys signed the repository's objects",
     description:
-      'Counts the objects that each trusted key has signed, and lists the objects that no trusted key has signed.',
+      'Counts the objects that each trusted key has signed, ' +
+      'and lists the objects that no trusted key has signed.',
     examples: ['vlog-dr keys list'],
     load: async () => (await import('./signers.ts')).keysListCommand,
   },
@@ -26,7 +28,8 @@ export const keys = [
     path: 'keys rotate',
     summary: 'create the next signing key or encryption identity',
     description:
-      'Writes a new private key, and prints the steps for switching all machines to it. It does not change the configuration or the repository.',
+      'Writes a new private key, and prints the steps for switching all machines to it. ' +
+      'It does not change the configuration or the repository.',
     examples: ['vlog-dr keys rotate'],
     options: [OUT, ENCRYPTION],
     load: async () => (await import('./create.ts')).keysRotateCommand,
@@ -36,7 +39,9 @@ export const keys = [
     args: '<KEY>',
     summary: 'stop trusting a key, but keep the objects that it has signed so far',
     description:
-      "Writes a signed list of the key's existing objects, so that they stay trusted after you remove the key from the configuration. KEY is a public key, or `unsigned` for the backups from before signing. Nothing is written without --confirm.",
+      "Writes a signed list of the key's existing objects, " +
+      'so that they stay trusted after you remove the key from the configuration. KEY is a public key, ' +
+      'or `unsigned` for the backups from before signing. Nothing is written without --confirm.',
     examples: ['vlog-dr keys revoke unsigned --confirm'],
     options: [
       ['--stored-before <TIME>', 'keep only objects stored before this time, such as the time of a theft'],

@@ -42,9 +42,9 @@ type KeysRevoked = z.infer<typeof keysRevokeSchema>;
 const UNSIGNED = 'unsigned';
 
 /**
- * `keys revoke`: signs a list of the revoked key's existing objects with a key that stays trusted, so that each listed
- * object stays valid. Once a reader stops trusting the old key, it rejects anything else signed with that key, whatever
- * date the object bears.
+ * `keys revoke`: signs a list of the revoked key's existing objects with a key that stays trusted, so that
+ * each listed object stays valid. Once a reader stops trusting the old key, it rejects anything else signed
+ * with that key, whatever date the object bears.
  */
 export const keysRevokeCommand: Command<Cli & Clusters & Endpoints, 'keys revoke'> = async (
   app,
@@ -90,7 +90,8 @@ function assertRevocable({ keys }: Signers, revoked: string): void {
     );
   if (revoked !== UNSIGNED && !keys.trusted.some(({ text }) => text === revoked))
     throw usageError(
-      `${revoked} is not in \`repository.keys.trusted\`. Keep it there until it is revoked, because it is needed to identify the objects that it signed.`,
+      `${revoked} is not in \`repository.keys.trusted\`. ` +
+        'Keep it there until it is revoked, because it is needed to identify the objects that it signed.',
     );
 }
 
@@ -104,7 +105,10 @@ function storedBefore({ clock, reporter }: Cli, options: Options<'keys revoke'>)
   });
 }
 
-/** Also includes the objects that earlier lists retained, because the key being revoked may have signed those lists. */
+/**
+ * Also includes the objects that earlier lists retained, because the key being revoked may have signed those
+ * lists.
+ */
 export async function listRetained(
   signers: Pick<Signers, 'raw' | 'signed' | 'prefixes'>,
   revoked: string,
@@ -134,7 +138,9 @@ async function tooLate(raw: Repository, name: string, before: number): Promise<s
   return storedAt < before ? undefined : `It was stored ${momentText(storedAt)}.`;
 }
 
-/** Returns the digest of the bytes as stored, or `undefined` if they differ from the bytes that were signed. */
+/**
+ * Returns the digest of the bytes as stored, or `undefined` if they differ from the bytes that were signed.
+ */
 async function digestOf({ raw }: Pick<Signers, 'raw'>, held: Held): Promise<string | undefined> {
   const key = keyOf(held.name);
   const named = digestInKey(key);

@@ -61,7 +61,10 @@ export async function openSigners(app: Cli & Clusters & Endpoints): Promise<Sign
 
 type Views = Pick<Signers, 'raw' | 'signed'>;
 
-/** Returns only this cluster's prefixes, because other clusters may share the repository and use their own keys. */
+/**
+ * Returns only this cluster's prefixes, because other clusters may share the repository and use their own
+ * keys.
+ */
 async function listPrefixes(config: AnyConfig, views: Views, reporter: Reporter): Promise<string[]> {
   if (config.driver === 'native') {
     const { id } = config.cluster;
@@ -74,14 +77,16 @@ async function listPrefixes(config: AnyConfig, views: Views, reporter: Reporter)
     );
   for await (const _ of views.raw.list('clusters/'))
     throw usageError(
-      "Other clusters use this repository. Add this cluster's `fingerprint` under `cluster` in the configuration.",
+      'Other clusters use this repository. ' +
+        "Add this cluster's `fingerprint` under `cluster` in the configuration.",
     );
   return RESTATE_PREFIXES;
 }
 
 /**
- * Lists the fingerprints of a cluster and of the clusters that restores have replaced with it, whose backups can still
- * be restored. Unsigned origins are followed too, because they may predate signing. An origin makes no object trusted.
+ * Lists the fingerprints of a cluster and of the clusters that restores have replaced with it, whose backups
+ * can still be restored. Unsigned origins are followed too, because they may predate signing. An origin makes
+ * no object trusted.
  */
 async function listFingerprints(
   newest: bigint,
@@ -100,7 +105,8 @@ async function listFingerprints(
     // Damage must not prevent revoking a stolen key.
     if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
     reporter.warn(
-      `${error.context?.key} is damaged, so the backups from before that restore are not included. To include them, run the command again with the earlier \`cluster.fingerprint\`.`,
+      `${error.context?.key} is damaged, so the backups from before that restore are not included. ` +
+        'To include them, run the command again with the earlier `cluster.fingerprint`.',
     );
   }
   return [...fingerprints];
@@ -109,7 +115,8 @@ async function listFingerprints(
 const RESTATE_PREFIXES = ['restate/', 'restate-bases/', 'restate-records/', 'restore-points/'];
 
 /**
- * `keys list`: shows which key signed each object. It looks only at object names; `backups verify` reads the contents.
+ * `keys list`: shows which key signed each object. It looks only at object names; `backups verify` reads the
+ * contents.
  */
 export const keysListCommand: Command<Cli & Clusters & Endpoints> = async (app) => {
   const signers = await openSigners(app);
@@ -152,7 +159,10 @@ function textOf(
   { repository, isSigned, keys, recipients, kept, unused }: KeysList,
 ): string {
   if (!isSigned)
-    return `${repository} is unsigned, so anyone with write access can forge evidence. It holds ${unused.length} objects of this cluster.`;
+    return (
+      `${repository} is unsigned, so anyone with write access can forge evidence. ` +
+      `It holds ${unused.length} objects of this cluster.`
+    );
   const rows = [
     ...keys.map(({ key, role, objects }) => [
       key,

@@ -34,8 +34,8 @@ export async function appendAll(
     for (const position of positions) extend(ranges, position);
     if (result.outcome !== 'acknowledged') return { outcome: result.outcome, entries, acknowledged, ranges };
   }
-  // With empty input no request has been sent yet. Read the chain, so that a missing log is an error and not an empty
-  // success.
+  // With empty input no request has been sent yet. Read the chain, so that a missing log is an error and not
+  // an empty success.
   if (entries === 0) await log.chain();
   return { outcome: 'acknowledged', entries, acknowledged, ranges };
 }
@@ -52,7 +52,8 @@ function extend(ranges: { from: Position; to: Position }[], position: Position):
 }
 
 /**
- * If a line is invalid, the lines before it are appended first, so that the user can fix it and resume from that line.
+ * If a line is invalid, the lines before it are appended first, so that the user can fix it and resume from
+ * that line.
  */
 async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
   let batch: Uint8Array[] = [];
@@ -80,12 +81,14 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
 }
 
 /**
- * The longest line that an entry can need, even in the format of `log export`, which has both escaped text and base64.
+ * The longest line that an entry can need, even in the format of `log export`, which has both escaped text
+ * and base64.
  */
 const LONGEST_LINE = 8 * LIMITS.entryBytes;
 
 /**
- * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not decoded.
+ * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not
+ * decoded.
  */
 export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
@@ -115,8 +118,8 @@ export async function* splitLines(
 }
 
 /**
- * Passes lines through until the signal aborts. Rerunning the command with the same input would append duplicates, so
- * an interruption stops between two lines and reports the line number.
+ * Passes lines through until the signal aborts. Rerunning the command with the same input would append
+ * duplicates, so an interruption stops between two lines and reports the line number.
  */
 export async function* untilInterrupted(
   lines: AsyncIterable<Uint8Array>,

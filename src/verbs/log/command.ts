@@ -22,8 +22,8 @@ import { appendAll, exportedEntries, splitLines, untilInterrupted } from './appe
 import { dismissKind, planDismiss } from './dismissal.ts';
 
 /**
- * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output of `log
- * export`.
+ * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output
+ * of `log export`.
  */
 export const logAppendCommand: Command<PlanApp, 'log append'> = async (app, [name = ''], options) => {
   if (app.stdin.isTerminal)
@@ -34,7 +34,9 @@ export const logAppendCommand: Command<PlanApp, 'log append'> = async (app, [nam
   const appended = await appendAll(log, options.flag('exported') ? exportedEntries(lines) : lines);
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');
-    const message = `${appended.acknowledged} of ${appended.entries} entries acknowledged${where === '' ? '' : ` at ${where}`}.`;
+    const message =
+      `${appended.acknowledged} of ${appended.entries} entries ` +
+      `acknowledged${where === '' ? '' : ` at ${where}`}.`;
     if (appended.outcome === 'acknowledged') return message;
     return appended.outcome === 'partial'
       ? `${message} The others are definitely not in the log.`
@@ -64,8 +66,8 @@ export const logCreateCommand: Command<PlanApp> = async (app, [name = '']) => {
 const JSON_LIMIT = 10_000;
 
 /**
- * `log read LOG`: prints one payload per line, or one document with `--json`. Exits with 5 if the log may have more
- * entries than can be read now.
+ * `log read LOG`: prints one payload per line, or one document with `--json`. Exits with 5 if the log may
+ * have more entries than can be read now.
  */
 export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = ''], options) => {
   const log = openLog(await app.connect(), parseLogId(name));
@@ -99,8 +101,8 @@ export const logReadCommand: Command<PlanApp, 'log read'> = async (app, [name = 
 };
 
 /**
- * `log tail LOG`: prints the exclusive end of the log. It changes nothing, so without the sequencer it prints only a
- * lower bound.
+ * `log tail LOG`: prints the exclusive end of the log. It changes nothing, so without the sequencer it prints
+ * only a lower bound.
  */
 export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
   const log = openLog(await app.connect(), parseLogId(name));
@@ -109,7 +111,8 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
   app.out.result({ logId: name, tail, kind }, () => {
     if (kind === 'lowerBound')
       app.reporter.warn(
-        "The log's sequencer is gone, or too few servers are reachable. All entries below this position can be read, but there may be more.",
+        "The log's sequencer is gone, or too few servers are reachable. " +
+          'All entries below this position can be read, but there may be more.',
       );
     return String(tail);
   });
@@ -117,8 +120,8 @@ export const logTailCommand: Command<PlanApp> = async (app, [name = '']) => {
 };
 
 /**
- * `log trim LOG --to P`: permanently deletes all entries below a position. Without `--apply` it only reports what it
- * would delete.
+ * `log trim LOG --to P`: permanently deletes all entries below a position. Without `--apply` it only reports
+ * what it would delete.
  */
 export const logTrimCommand: Command<PlanApp, 'log trim'> = async (app, [name = ''], options) => {
   const trimPoint = options.position('to');
@@ -136,7 +139,8 @@ export const logTrimCommand: Command<PlanApp, 'log trim'> = async (app, [name = 
       () =>
         drops === 0n
           ? `Log ${name} is already trimmed to ${before}.`
-          : `Would permanently delete ${drops} entries of log ${name} (${before}–${trimPoint - 1n}). Nothing was changed.`,
+          : `Would permanently delete ${drops} entries of log ${name} (${before}–${trimPoint - 1n}). ` +
+            'Nothing was changed.',
       drops === 0n ? undefined : sameCommand(app.typed, '--apply'),
     );
     return EXIT.done;
@@ -153,7 +157,9 @@ export const logTrimCommand: Command<PlanApp, 'log trim'> = async (app, [name = 
   return EXIT.done;
 };
 
-/** `log export LOG --loglet ID`: writes the entries of a loglet that the log does not serve, as JSON lines. */
+/**
+ * `log export LOG --loglet ID`: writes the entries of a loglet that the log does not serve, as JSON lines.
+ */
 export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [name = ''], options) => {
   const logId = parseLogId(name);
   const request = { logId, logletId: logletId(options.required('loglet')) };
@@ -168,7 +174,8 @@ export const logExportCommand: Command<PlanApp, 'log export'> = async (app, [nam
   const next = file === undefined ? undefined : appendCommand(logId, file);
   const message = listOf(
     `Log ${name}, ${holdingText(held)}.`,
-    `${file === undefined ? 'Printed' : `Written to ${file}`}: ${plural(written.entries, 'entry')}, every checksum verified.`,
+    `${file === undefined ? 'Printed' : `Written to ${file}`}: ${plural(written.entries, 'entry')}, ` +
+      'every checksum verified.',
     written.missing.length > 0 && `None of the sources that were read has ${intervals(written.missing)}.`,
     next !== undefined && `To append them at the end of the log: \`${next}\``,
   ).join('\n');
@@ -189,7 +196,10 @@ export const logDismissCommand: Command<PlanApp, 'log dismiss'> = async (app, [n
 const BUFFER_BYTES = 64 * 1024;
 const NEWLINE = Buffer.from('\n');
 
-/** Prints one payload per line. It collects small entries, because a write costs more than reading such an entry. */
+/**
+ * Prints one payload per line. It collects small entries, because a write costs more than reading such an
+ * entry.
+ */
 function linePrinter(out: Output, withPositions: boolean) {
   const parts: Uint8Array[] = [];
   let bytes = 0;

@@ -29,12 +29,13 @@ interface DismissRequest {
 }
 
 /**
- * A loglet that a recovery left out of the chain remains a finding until an operator declares that its entries have
- * been dealt with. The dismissal is stored in the chain, so that every machine sees it. Nothing is deleted, and no
- * verdict depends on it. A rebuild from the loglets alone loses the dismissal, and the finding reappears.
+ * A loglet that a recovery left out of the chain remains a finding until an operator declares that its
+ * entries have been dealt with. The dismissal is stored in the chain, so that every machine sees it. Nothing
+ * is deleted, and no verdict depends on it. A rebuild from the loglets alone loses the dismissal, and the
+ * finding reappears.
  *
- * The same holds for entries beyond the end of a segment. Objects that differ from the segment itself are set aside
- * in the repository instead, so that the entries which replaced them can be backed up.
+ * The same holds for entries beyond the end of a segment. Objects that differ from the segment itself are set
+ * aside in the repository instead, so that the entries which replaced them can be backed up.
  */
 export async function planDismiss(cluster: Cluster, request: DismissRequest): Promise<DismissPlan> {
   const { logId, logletId } = request;
@@ -67,13 +68,15 @@ export async function planDismiss(cluster: Cluster, request: DismissRequest): Pr
     decision,
     problems: listOf(
       isForked &&
-        `Log ${logId} is forked. Choose one side of the fork first with \`vlog-dr rebuild-metastore --from-loglets\`.`,
+        `Log ${logId} is forked. ` +
+          'Choose one side of the fork first with `vlog-dr rebuild-metastore --from-loglets`.',
     ),
     needs: [],
     given: [],
     assumptions: loglets.map(
       (one) =>
-        `You have dealt with the entries of ${one.logletId}. To write them to a file, run \`${exportCommand(logId, one.logletId)}\`.`,
+        `You have dealt with the entries of ${one.logletId}. ` +
+        `To write them to a file, run \`${exportCommand(logId, one.logletId)}\`.`,
     ),
     logId,
     loglets,
@@ -93,18 +96,24 @@ function dismissSteps(plan: Draft<DismissPlan>): Procedure<Applying<DismissPlan>
   };
   const dismiss: Step<Applying<DismissPlan>> = {
     name: 'dismiss',
-    describe: `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. They are not deleted.`,
+    describe:
+      `Record in log ${logId} that the entries of ${ids.join(', ')} were dealt with. ` +
+      'They are not deleted.',
     run: async ({ cluster }) => void (await changeChain(cluster, logId, { effect: NOTHING_CHANGED, next })),
   };
   const replace: Step<Applying<DismissPlan>> = {
     name: 'set aside',
-    describe: `Mark the old objects of ${differing.join(', ')} as set aside, and back up the entries that log ${logId} has now. No object is deleted.`,
+    describe:
+      `Mark the old objects of ${differing.join(', ')} as set aside, ` +
+      `and back up the entries that log ${logId} has now. No object is deleted.`,
     run: replaceBackup,
   };
   return { steps: [ids.length > 0 && dismiss, differing.length > 0 && replace], result: () => undefined };
 }
 
-/** An object that is set aside may also hold entries that did not change, so the backup is completed at once. */
+/**
+ * An object that is set aside may also hold entries that did not change, so the backup is completed at once.
+ */
 async function replaceBackup({ cluster, plan }: Applying<DismissPlan>): Promise<void> {
   const { logId, setAside = [] } = plan;
   const archive = requireArchive(cluster);

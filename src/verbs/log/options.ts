@@ -6,7 +6,8 @@ export const log = [
     args: '<LOG>',
     summary: 'create a log',
     description:
-      'Creates an empty log. It refuses if the cluster has any trace of a log with that name; a log whose register is lost needs `rebuild-metastore` instead.',
+      'Creates an empty log. It refuses if the cluster has any trace of a log with that name; ' +
+      'a log whose register is lost needs `rebuild-metastore` instead.',
     examples: ['vlog-dr log create orders'],
     load: async () => (await import('./command.ts')).logCreateCommand,
   },
@@ -25,7 +26,8 @@ export const log = [
     args: '<LOG>',
     summary: 'print entries, one per line',
     description:
-      'Prints a range of the log. Exits with 5 if unreachable servers may have more entries, so an outage never looks like a short log.',
+      'Prints a range of the log. Exits with 5 if unreachable servers may have more entries, ' +
+      'so an outage never looks like a short log.',
     examples: ['vlog-dr log read orders --from 100 --limit 10 --positions'],
     options: [
       ['--from <POSITION>', 'the first position (default: the start of the log)'],
@@ -40,7 +42,9 @@ export const log = [
     args: '<LOG>',
     summary: 'export the entries of a loglet that is not in the chain',
     description:
-      'Reads a loglet that a recovery left out, such as the other side of a fork, or the backed-up entries that a log lost in a rollback. Use `log append --exported` to append its entries to the log again.',
+      'Reads a loglet that a recovery left out, such as the other side of a fork, ' +
+      'or the backed-up entries that a log lost in a rollback. ' +
+      'Use `log append --exported` to append its entries to the log again.',
     examples: ['vlog-dr log export orders --loglet "$LOGLET_ID" --out abandoned.jsonl'],
     options: [
       ['--loglet <ID>', 'the loglet, as `assess` names it'],
@@ -57,7 +61,8 @@ export const log = [
     args: '<LOG>',
     summary: 'stop the warning about entries that a recovery left out',
     description:
-      'Records that you have dealt with these entries, or with the backed-up entries that a log lost in a rollback. It deletes nothing, and they can still be exported.',
+      'Records that you have dealt with these entries, or with the backed-up entries that a log ' +
+      'lost in a rollback. It deletes nothing, and they can still be exported.',
     examples: ['vlog-dr log dismiss orders --apply'],
     options: [['--loglet <ID>', 'dismiss only this loglet, as `assess` names it'], ...PLAN_OPTIONS],
     load: async () => (await import('./command.ts')).logDismissCommand,
@@ -67,7 +72,8 @@ export const log = [
     args: '<LOG>',
     summary: 'print the position that the next entry will get',
     description:
-      'Prints the tail of the log. Every entry that was acknowledged before the command started is below that position.',
+      'Prints the tail of the log. ' +
+      'Every entry that was acknowledged before the command started is below that position.',
     examples: ['vlog-dr log tail orders'],
     load: async () => (await import('./command.ts')).logTailCommand,
   },
@@ -76,7 +82,8 @@ export const log = [
     args: '<LOG>',
     summary: 'permanently delete all entries below a position',
     description:
-      'Shows what would be deleted, and deletes it only with --apply. After a recovery, trimming is refused until `verify --apply` has passed.',
+      'Shows what would be deleted, and deletes it only with --apply. ' +
+      'After a recovery, trimming is refused until `verify --apply` has passed.',
     examples: ['vlog-dr log trim orders --to 5000 --apply'],
     options: [
       ['--to <POSITION>', 'the first position to keep'],

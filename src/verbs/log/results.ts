@@ -58,8 +58,8 @@ export const logReadResultSchema = z.object({
   /** The position at which to continue reading. */
   next: positionSchema,
   /**
-   * The range that may follow but cannot be read now, and the servers that may hold it. `null` if the read reached the
-   * end of the log or of the requested range.
+   * The range that may follow but cannot be read now, and the servers that may hold it. `null` if the read
+   * reached the end of the log or of the requested range.
    */
   unread: z
     .object({ from: positionSchema, to: positionSchema.exactOptional(), servers: z.array(z.string()) })
@@ -78,7 +78,10 @@ export const logReadResultSchema = z.object({
 export const logTailResultSchema = z.object({
   logId,
   tail: positionSchema,
-  /** `acknowledged` and `boundary` are linearizable. With `lowerBound`, every position below the tail is determined. */
+  /**
+   * `acknowledged` and `boundary` are linearizable. With `lowerBound`, every position below the tail is
+   * determined.
+   */
   kind: z.enum(['acknowledged', 'boundary', 'lowerBound']),
 });
 

@@ -45,8 +45,8 @@ import { placeText } from './text.ts';
 import { findVoters } from './voters.ts';
 
 /**
- * `place`: reports which losses the cluster survives with its current placement. Exits with 0 if it survives all losses
- * given by `--lose` and `tolerate`, and with 3 otherwise.
+ * `place`: reports which losses the cluster survives with its current placement. Exits with 0 if it survives
+ * all losses given by `--lose` and `tolerate`, and with 3 otherwise.
  */
 export const placeCommand: Command<Cli & Clusters, 'place'> = async (app, _, options) => {
   const report = placeReport(await observePlacement(await app.connect(), options));
@@ -99,8 +99,8 @@ export async function readChains(
 }
 
 /**
- * Returns the chains, or the reason why they are unavailable. An empty MetaStore is either new or has lost its data.
- * The servers can tell which, because they remember whether they were ever given loglets.
+ * Returns the chains, or the reason why they are unavailable. An empty MetaStore is either new or has lost
+ * its data. The servers can tell which, because they remember whether they were ever given loglets.
  */
 async function readAllRegisters({ metaStore, logServers }: Cluster): Promise<readonly Chain[] | string> {
   const chains = await attempt(() => readRegisters(metaStore));
@@ -197,9 +197,12 @@ function placeReport(input: PlaceInput): PlaceReport {
     problems: listOf(
       ...input.problems,
       placeless.length > 0 &&
-        `No location is configured for MetaStore ${inflect(placeless.length, 'member')} ${placeless.join(', ')}, so it is unknown how the loss of a zone or a region affects ${inflect(placeless.length, 'it', 'them')}.`,
+        `No location is configured for MetaStore ${inflect(placeless.length, 'member')} ` +
+          `${placeless.join(', ')}, so it is unknown how the loss of a zone or a region ` +
+          `affects ${inflect(placeless.length, 'it', 'them')}.`,
       onEnsemble.length > 0 &&
-        `The placement of ${logsText(onEnsemble.map(({ chain }) => chain.logId))} was not checked, because ZooKeeper places its own replicas.`,
+        `The placement of ${logsText(onEnsemble.map(({ chain }) => chain.logId))} was not checked, ` +
+          'because ZooKeeper places its own replicas.',
     ),
     verdict: notSurvived.length === 0 ? 'ok' : 'attention',
   };
@@ -267,7 +270,9 @@ function describe(
   };
 }
 
-/** Returns the sealed, untrimmed segments that would lose every copy that their durability policy guarantees. */
+/**
+ * Returns the sealed, untrimmed segments that would lose every copy that their durability policy guarantees.
+ */
 function segmentsAtRisk(chain: Chain, lost: ReadonlySet<ServerId>) {
   return chain.segments.flatMap((segment) => {
     const { index, logletId, start, end } = segment;

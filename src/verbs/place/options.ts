@@ -3,7 +3,9 @@ export const place = [
     path: 'place',
     summary: 'show which losses of regions, zones and servers the cluster survives',
     description:
-      'For each log and for the MetaStore, lists the smallest losses that would cost entries, appends or the majority. With --lose, it tests one scenario, and exits with 3 if the cluster would not survive it.',
+      'For each log and for the MetaStore, ' +
+      'lists the smallest losses that would cost entries, appends or the majority. ' +
+      'With --lose, it tests one scenario, and exits with 3 if the cluster would not survive it.',
     examples: ['vlog-dr place', 'vlog-dr place --lose zone=eu/a --lose server=s4'],
     options: [
       [

@@ -6,7 +6,9 @@ import { folded } from '../../core/text.ts';
 import { byLogs, MOST_IN_FULL } from '../../plans/text.ts';
 
 type NotSurvived = PlaceReport['notSurvived'][number];
-/** Formats the report of which losses are survived. If `--lose` was given, it shows the outcome of that loss. */
+/**
+ * Formats the report of which losses are survived. If `--lose` was given, it shows the outcome of that loss.
+ */
 export function placeText(report: PlaceReport, isVerbose = false): string {
   const { cluster, asked, logs, newLoglet, problems, notSurvived } = report;
   const question = asked.length === 0 ? '' : `, without ${describeLosses(asked)}`;
@@ -30,7 +32,8 @@ export function placeText(report: PlaceReport, isVerbose = false): string {
 function risksText({ logId, segmentsAtRisk }: PlaceReport['logs'][number]): string[] {
   return segmentsAtRisk.map(
     ({ index, start, end }) =>
-      `  Log ${logId}, segment ${index} (${start} to ${end}): no copy that its durability policy guarantees would survive`,
+      `  Log ${logId}, segment ${index} (${start} to ${end}): ` +
+      'no copy that its durability policy guarantees would survive',
   );
 }
 
@@ -65,12 +68,15 @@ function logletText(log: PlacedLogletReport, isAsked: boolean): string {
   const what =
     !isAsked || outcome === null
       ? [
-          `acknowledged entries may be lost, and the loglet cannot be sealed, with the loss of: ${fatalText(fatalForData)}`,
+          'acknowledged entries may be lost, and the loglet cannot be sealed, ' +
+            `with the loss of: ${fatalText(fatalForData)}`,
           `appends stop with the loss of: ${fatalText(fatalForAppends)}`,
         ]
       : [
-          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ${outcome.canHost ? 'a new loglet can be placed' : 'NO ROOM for a new loglet'}`,
-          `appends ${APPENDS[outcome.appends]}; if the MetaStore were lost too, a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
+          `acknowledged entries ${outcome.sealable ? 'safe, sealable' : 'MAY BE LOST, NOT SEALABLE'}; ` +
+            `${outcome.canHost ? 'a new loglet can be placed' : 'NO ROOM for a new loglet'}`,
+          `appends ${APPENDS[outcome.appends]}; if the MetaStore were lost too, ` +
+            `a rebuild would be ${outcome.rebuildProven ? 'proven' : 'UNPROVEN without a repository'}`,
         ];
   return [`${durability} on ${where}`, ...what].join('\n  ');
 }
@@ -103,6 +109,7 @@ function endText({ asked, tolerate, verdict, logs }: PlaceReport): string {
       ? 'A new loglet would survive this loss.'
       : 'The cluster would survive this loss.';
   return tolerate === null
-    ? 'To test one scenario, see `vlog-dr place --help`. To check certain losses on every run, set `tolerate` in the configuration.'
+    ? 'To test one scenario, see `vlog-dr place --help`. ' +
+        'To check certain losses on every run, set `tolerate` in the configuration.'
     : 'The cluster would survive every loss listed in `tolerate`.';
 }

@@ -20,8 +20,8 @@ interface Voters {
 }
 
 /**
- * Asks the MetaStore which members vote, because the configuration may name learners and removed members, and may lack
- * members. If the MetaStore does not answer, the configuration is all that is known.
+ * Asks the MetaStore which members vote, because the configuration may name learners and removed members, and
+ * may lack members. If the MetaStore does not answer, the configuration is all that is known.
  */
 export async function findVoters(config: Config, metaStore: Pick<MetaStore, 'health'>): Promise<Voters> {
   const configured = listConfigured(config);
@@ -48,7 +48,8 @@ export async function findVoters(config: Config, metaStore: Pick<MetaStore, 'hea
     ],
     problems: listOf(
       uncounted.length > 0 &&
-        `The MetaStore's majority is counted without ${names}, which cannot vote. \`vlog-dr assess\` says why.`,
+        `The MetaStore's majority is counted without ${names}, which cannot vote. ` +
+          '`vlog-dr assess` says why.',
     ),
   };
 }

@@ -68,8 +68,8 @@ function chosenSides(given: readonly string[]): Map<LogId, LogletId> {
 }
 
 /**
- * Rejects a chosen loglet that is unknown or would not be in the rebuilt log, because the operator must have meant
- * another one.
+ * Rejects a chosen loglet that is unknown or would not be in the rebuilt log, because the operator must have
+ * meant another one.
  */
 function assertKnownSides(plan: RebuildPlan, { chosenSides: chosen = new Map() }: Consent): void {
   for (const [logId, loglet] of chosen) {
@@ -100,14 +100,16 @@ function assertKnownLogs(observation: Observation, consent: Consent): void {
 function requireEvidence(observation: Observation): void {
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw refusal('E_UNREACHABLE', {
-    message: `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} is reachable, so there are no loglets to rebuild from.`,
+    message:
+      `None of the servers ${observation.servers.map((server) => server.serverId).join(', ')} ` +
+      'is reachable, so there are no loglets to rebuild from.',
     hint: 'Start the servers, check their addresses, or pass `--from-data-dir` for each dead server.',
   });
 }
 
 /**
- * If the MetaStore is unreachable, only planning is allowed. Applying would seal the log, fail to write the chain, and
- * leave the log sealed.
+ * If the MetaStore is unreachable, only planning is allowed. Applying would seal the log, fail to write the
+ * chain, and leave the log sealed.
  */
 function requireRegisters(
   app: PlanApp,

@@ -5,7 +5,10 @@ export const rebuildMetastore = [
     path: 'rebuild-metastore',
     summary: 'rebuild lost or outdated chains from the surviving servers and backups',
     description:
-      'Collects evidence from the servers, the repository and cached chains, and prints a plan with a verdict for each log: proven, unproven or contradiction. With --apply, it fences the old MetaStore, writes the chains, and reads them back. Each risk needs its own consent flag, which the plan names.',
+      'Collects evidence from the servers, the repository and cached chains, ' +
+      'and prints a plan with a verdict for each log: proven, unproven or contradiction. ' +
+      'With --apply, it fences the old MetaStore, writes the chains, and reads them back. ' +
+      'Each risk needs its own consent flag, which the plan names.',
     examples: [
       'vlog-dr rebuild-metastore --from-loglets',
       'vlog-dr rebuild-metastore --from-loglets --apply',

@@ -24,8 +24,8 @@ import {
 } from './plan.ts';
 
 /**
- * When a killed run is resumed, it finds its own loglet or another client's already installed, and completes that
- * reconfiguration (`log/client/reconfigure`).
+ * When a killed run is resumed, it finds its own loglet or another client's already installed, and completes
+ * that reconfiguration (`log/client/reconfigure`).
  */
 function reconfigureSteps(
   plan: Draft<ReconfigurePlan>,
@@ -43,7 +43,9 @@ function reconfigureSteps(
         }),
       installed.from({
         name: 'reconfigure',
-        describe: `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and continue in a new one on ${successor && placementText(successor)}.`,
+        describe:
+          `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and continue in a new ` +
+          `one on ${successor && placementText(successor)}.`,
         run: (input) => run(input, { ...wish, suspect: (installed.optional ?? last).logletId }),
       }),
     ],
@@ -63,7 +65,9 @@ async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise
   const last = lastSegment(chain);
   if (last.logletId === plan.last.logletId) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: `Loglet ${plan.last.logletId} was the last loglet of log ${plan.logId} when the plan was made, but now the last one is ${last.logletId} (version ${chain.version}).`,
+    message:
+      `Loglet ${plan.last.logletId} was the last loglet of log ${plan.logId} when the plan was made, ` +
+      `but now the last one is ${last.logletId} (version ${chain.version}).`,
   });
 }
 

@@ -17,7 +17,9 @@ import { observeReconfigure, type RequestedChange } from './observe.ts';
 import { toPlacement } from './placement.ts';
 import { matchesRequest } from './plan.ts';
 
-/** `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers. */
+/**
+ * `reconfigure LOG`: seals the last loglet and continues the log in a new one, on given or chosen servers.
+ */
 export const reconfigureCommand: Command<PlanApp, 'reconfigure'> = async (app, names, options) => {
   const wish = parseRequest(options);
   requireLogNames(names, options);
@@ -50,7 +52,8 @@ function parseRequest(options: Options<'reconfigure'>): RequestedChange {
   const layout = parseLayout(options);
   if (isHosted(layout) && (durability !== undefined || nodesetSize !== undefined))
     throw usageError(
-      '--durability and --nodeset-size do not apply to a ZooKeeper loglet, because the ensemble replicates it.',
+      '--durability and --nodeset-size do not apply to a ZooKeeper loglet, ' +
+        'because the ensemble replicates it.',
     );
   return {
     ...layout,
@@ -87,6 +90,8 @@ function checkPolicy({ durability, nodesetSize = 0, servers = [] }: RequestedCha
   const found = intolerableNodeset(policy, config.logServers, config.tolerate);
   if (found === undefined) return;
   throw usageError(
-    `With the policy ${describeDurability(durability)}, a loglet on ${found.nodeset.join(', ')} would not survive the loss of ${describeLosses(found.losses)}, which the configuration requires it to survive.`,
+    `With the policy ${describeDurability(durability)}, a loglet on ` +
+      `${found.nodeset.join(', ')} would not survive the loss of ${describeLosses(found.losses)}, ` +
+      'which the configuration requires it to survive.',
   );
 }

@@ -35,7 +35,10 @@ export interface ReconfigureState {
   readonly problem?: string;
 }
 
-/** Observes the log without changing anything. With `isEndDecided`, the caller will first record where the log ends. */
+/**
+ * Observes the log without changing anything. With `isEndDecided`, the caller will first record where the log
+ * ends.
+ */
 export async function observeReconfigure(
   cluster: Cluster,
   logId: LogId,
@@ -60,8 +63,12 @@ export async function observeReconfigure(
   const tail = findRolledBackTail(last, answers, committed);
   if (tail !== undefined && last.loss === undefined && !isEndDecided)
     throw refusal('E_CONTRADICTION', {
-      message: `Log ${logId} ends at ${tail} on its servers, but entries up to ${committed} were committed. A new loglet would reuse their positions.`,
-      hint: `Put back the servers' newest data, or run \`vlog-dr seal ${logId}\` to end the loglet at ${committed}.`,
+      message:
+        `Log ${logId} ends at ${tail} on its servers, but entries up to ${committed} were committed. ` +
+        'A new loglet would reuse their positions.',
+      hint:
+        "Put back the servers' newest data, " +
+        `or run \`vlog-dr seal ${logId}\` to end the loglet at ${committed}.`,
     });
   assertRoom(chain, cluster.metaStore.description.registerLimit, NOTHING_CHANGED);
   const responders = copies.map((copy) => copy.serverId);
@@ -78,8 +85,8 @@ async function preview(
   stopIfLater(live, chain.generation);
   if (request.kind === 'striped') await assertStripesSupported(cluster);
   try {
-    // A policy change takes two reconfigurations: the first loglet allows the policy that the second one uses.
-    // The same is true of a move to an ensemble that was configured after the last loglet was created.
+    // A policy change takes two reconfigurations: the first loglet allows the policy that the second one
+    // uses. The same is true of a move to an ensemble that was configured after the last loglet was created.
     const nextRules = isHosted(request)
       ? [...chain.nextRules, ...cluster.policy.nextRules]
       : request.durability && rulesFor(cluster, request.durability);
@@ -101,8 +108,8 @@ async function assertStripesSupported({ logServers, random }: Cluster): Promise<
 }
 
 /**
- * The rules that a loglet needs so that its successor can use this durability policy. They include the configured
- * rules.
+ * The rules that a loglet needs so that its successor can use this durability policy. They include the
+ * configured rules.
  */
 export function rulesFor({ policy }: Pick<Cluster, 'policy'>, durability: Durability): Chain['nextRules'] {
   const [usual] = policy.nextRules;

@@ -6,7 +6,8 @@ export const reconfigure = [
     args: '[LOG...]',
     summary: 'move logs to new loglets',
     description:
-      'Seals the last loglet of each log, and continues the log in a new loglet on reachable servers. Appends pause briefly, and clients follow automatically. Without --apply, it only prints the plan.',
+      'Seals the last loglet of each log, and continues the log in a new loglet on reachable servers. ' +
+      'Appends pause briefly, and clients follow automatically. Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr reconfigure orders --apply',
       'vlog-dr reconfigure --all --exclude s1 --apply',

@@ -48,7 +48,10 @@ export const reconfigurePlanSchema = z.strictObject({
     servers: z.array(serverIdSchema).exactOptional(),
     exclude: z.array(serverIdSchema).exactOptional(),
   }),
-  /** Whether an intermediate loglet is needed, because the last loglet does not allow the requested policy or kind. */
+  /**
+   * Whether an intermediate loglet is needed, because the last loglet does not allow the requested policy or
+   * kind.
+   */
   prepare: z.boolean(),
   /** The placement that would be chosen from the servers that are reachable now. */
   successor: placementSchema.exactOptional(),
@@ -96,7 +99,9 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
   const problems = listOf(
     !sealable &&
       last.loss === undefined &&
-      `Loglet ${last.logletId} cannot be sealed. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}. To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
+      `Loglet ${last.logletId} cannot be sealed. ` +
+        `To resolve this, bring back any of these: ${anyOfText(wouldSettle)}. ` +
+        `To continue without them, run \`vlog-dr seal ${chain.logId} --accept-loss ${chain.logId}\`.`,
     state.problem,
   );
   return {
@@ -130,7 +135,8 @@ export function reconfigureText(plan: ReconfigurePlan): string {
   const { last, successor } = plan;
   return listOf(
     titleOf(plan, `reconfigure log ${plan.logId}, version ${plan.version}`),
-    `Now: segment ${last.index} from ${last.start} on, loglet ${last.logletId}, on ${placementText(last)}; answering: ${names(last.responders)}`,
+    `Now: segment ${last.index} from ${last.start} on, loglet ${last.logletId}, ` +
+      `on ${placementText(last)}; answering: ${names(last.responders)}`,
     successor !== undefined && `Then: on ${placementText(successor)}`,
     ...endingText(plan),
   ).join('\n');
@@ -138,13 +144,18 @@ export function reconfigureText(plan: ReconfigurePlan): string {
 
 export function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): string {
   const where = placementText(result);
-  const first = `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. Appends continue from ${result.start} in loglet ${result.logletId} on ${where}.`;
+  const first =
+    `Log ${plan.logId}: version ${result.version}, ${result.segments} segments. ` +
+    `Appends continue from ${result.start} in loglet ${result.logletId} on ${where}.`;
   return result.asWished
     ? first
-    : `${first}\nATTENTION: another client reconfigured the log first, and its loglet differs from the one that you requested.`;
+    : `${first}\nATTENTION: another client reconfigured the log first, ` +
+        'and its loglet differs from the one that you requested.';
 }
 
-/** One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line. */
+/**
+ * One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line.
+ */
 export function reconfigureSummary({ decision, successor, last, problems }: ReconfigurePlan): string {
   if (decision === 'apply' && successor !== undefined) {
     // Sorted, so that the same servers always print as the same line.

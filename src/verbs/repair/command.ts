@@ -19,7 +19,8 @@ export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options)
   if (connection.engine === 'restate') return repairRestate(app, connection, options);
   if (options.has('remove', 'rejoin', 'readmit', 'restart', 'resetPartitions'))
     throw usageError(
-      '--remove, --rejoin, --readmit, --restart and --reset-partitions apply only to Restate. See `retire` and `admit`.',
+      '--remove, --rejoin, --readmit, --restart and --reset-partitions apply only to Restate. ' +
+        'See `retire` and `admit`.',
     );
   const { clusterId: id, name } = connection.cluster;
   const observed = await observeCluster(connection.cluster);
@@ -36,7 +37,9 @@ export const repairCommand: Command<PlanApp, 'repair'> = async (app, _, options)
 function assertReachable({ observation, metaStore }: ClusterObservation): void {
   if (!observation.registerReadable)
     throw refusal('E_METASTORE_UNAVAILABLE', {
-      message: `The MetaStore is unreachable (${metaStore.problem ?? 'no detail'}), so it is uncertain which segments have ended.`,
+      message:
+        `The MetaStore is unreachable (${metaStore.problem ?? 'no detail'}), ` +
+        'so it is uncertain which segments have ended.',
     });
   if (observation.servers.some(({ answer }) => answer.kind === 'answered')) return;
   throw refusal('E_UNREACHABLE', {

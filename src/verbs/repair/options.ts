@@ -5,7 +5,9 @@ export const repair = [
     path: 'repair',
     summary: 'restore missing and damaged copies',
     description:
-      'Completes under-replicated segments and replaces damaged entries from intact copies, while appends continue. It waits for unreachable servers unless you name them with --replace. Without --apply, it only prints the plan.',
+      'Completes under-replicated segments and replaces damaged entries from intact copies, ' +
+      'while appends continue. It waits for unreachable servers unless you name them with --replace. ' +
+      'Without --apply, it only prints the plan.',
     examples: ['vlog-dr repair --apply', 'vlog-dr repair --replace s3 --bandwidth 50 --apply'],
     options: [
       [
@@ -15,7 +17,8 @@ export const repair = [
       ],
       [
         '--replication <COPIES>',
-        'Restate: the replication of logs and partitions, such as "{node: 2}" (default: the most that the cluster has had or its nodes ask for)',
+        'Restate: the replication of logs and partitions, such as "{node: 2}" (default: ' +
+          'the most that the cluster has had or its nodes ask for)',
       ],
       [
         '--remove <A,…>',

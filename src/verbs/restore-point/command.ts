@@ -31,13 +31,16 @@ export const restorePointCreateCommand: Command<PointApp, 'restore-point create'
   return EXIT.done;
 };
 
-/** If the metadata store stays unreachable for longer than these retries take, an operator has to step in anyway. */
+/**
+ * If the metadata store stays unreachable for longer than these retries take, an operator has to step in
+ * anyway.
+ */
 const MOST_TRIES = 10;
 const RETRY_MS = 1_000;
 
 /**
- * `restore-point release`: resumes the logs that an interrupted restore point left paused. With `--when-left-alone`, it
- * acts as a watchdog and waits for the process that started it to exit first.
+ * `restore-point release`: resumes the logs that an interrupted restore point left paused. With
+ * `--when-left-alone`, it acts as a watchdog and waits for the process that started it to exit first.
  */
 export const restorePointReleaseCommand: Command<PointApp, 'restore-point release'> = async (
   app,
@@ -68,11 +71,15 @@ function nameIn(options: Options<'restore-point create'>): string | undefined {
     throw usageError('--name cannot be `latest`, because that word always selects the newest restore point.');
   if (pointNameSchema.optional().safeParse(name).success) return name;
   throw usageError(
-    `--name must be a letter followed by letters, digits, dots, dashes or underscores, with at most 64 characters, not ${JSON.stringify(name)}.`,
+    '--name must be a letter followed by letters, digits, dots, dashes or underscores, ' +
+      `with at most 64 characters, not ${JSON.stringify(name)}.`,
   );
 }
 
-/** `restore-point list`: lists the points of all clusters, because a lost cluster is restored into a different one. */
+/**
+ * `restore-point list`: lists the points of all clusters, because a lost cluster is restored into a different
+ * one.
+ */
 export const restorePointListCommand: Command<PointApp> = async (app) => {
   const held = openPoints(await app.connectAny());
   const now = app.clock.now();
@@ -114,7 +121,9 @@ export const restorePointShowCommand: Command<PointApp> = async (app, [wanted = 
   return EXIT.done;
 };
 
-/** `restore-point verify [POINT...]`: checks everything that the points need. The default is the newest point. */
+/**
+ * `restore-point verify [POINT...]`: checks everything that the points need. The default is the newest point.
+ */
 export const restorePointVerifyCommand: Command<PointApp> = async (app, names) => {
   const connection = await app.connectAny();
   const points = await (connection.engine === 'restate'

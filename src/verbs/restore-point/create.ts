@@ -70,7 +70,8 @@ async function createOfRestate(
   stage.done(`${created.logs.length} logs`);
   if (created.needsVolumes)
     reporter.note(
-      'Copies of the nodes’ volumes taken at any time from now on can be restored to this point, as long as Restate retains the snapshots and records from before it.',
+      'Copies of the nodes’ volumes taken at any time from now on can be restored to this point, ' +
+        'as long as Restate retains the snapshots and records from before it.',
     );
   return created;
 }

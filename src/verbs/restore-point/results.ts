@@ -16,7 +16,10 @@ export const pointCreatedSchema = z.object({
   pauseMs: z.number(),
   /** The number of attempts that it took to prove that all logs were paused at once. */
   tries: z.number().int().min(1),
-  /** Restate only: whether the repository lacks the point's data, so that a restore needs copies of the volumes. */
+  /**
+   * Restate only: whether the repository lacks the point's data, so that a restore needs copies of the
+   * volumes.
+   */
   needsVolumes: z.boolean().exactOptional(),
   /** Notes for the operator. None of them prevents a restore. */
   warnings: z.array(z.string()),
@@ -27,8 +30,8 @@ export type PointCreated = z.infer<typeof pointCreatedSchema>;
 export const pointReleasedSchema = z.object({ released: z.boolean() });
 
 /**
- * `restore-point list`: built from object names alone, without reading the points. `cluster` is the id or fingerprint
- * of the point's cluster.
+ * `restore-point list`: built from object names alone, without reading the points. `cluster` is the id or
+ * fingerprint of the point's cluster.
  */
 export const pointsListSchema = z.object({
   repository: z.string(),
@@ -41,7 +44,10 @@ export const pointShownSchema = z.object({
   engine: z.enum(['native', 'restate']),
   cluster: z.object({ name: z.string() }),
   pauseMs: z.number(),
-  /** `from` is the first position in the repository. It is absent if the entries are on the nodes' own volumes. */
+  /**
+   * `from` is the first position in the repository. It is absent if the entries are on the nodes' own
+   * volumes.
+   */
   logs: z.array(z.object({ logId: z.string(), from: positionSchema.exactOptional(), end: positionSchema })),
 });
 type PointShown = z.infer<typeof pointShownSchema>;
@@ -92,7 +98,8 @@ export function pointsVerifiedText({ points, repository }: PointsVerified): stri
       point.status === 'unknown'
         ? `UNKNOWN: ${pointTitle(point)} could not be checked.\n  ${point.unchecked}`
         : point.status === 'ok'
-          ? `OK: ${pointTitle(point)} could be restored now${point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`}.`
+          ? `OK: ${pointTitle(point)} could be restored ` +
+            `now${point.bytes === undefined ? '' : `; ${point.bytes} bytes were read and checked`}.`
           : `DAMAGED: ${pointTitle(point)} cannot be restored completely.`,
       ...point.problems.map((problem) => `  ${problem}`),
     ])

@@ -41,7 +41,8 @@ export const restoreCommand: Command<PlanApp, 'restore'> = async (app, [name], o
       );
     }
     throw usageError(
-      'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. `vlog-dr restore-point list` shows the points.',
+      'A Restate cluster is restored as a whole: `vlog-dr restore --to latest`. ' +
+        '`vlog-dr restore-point list` shows the points.',
     );
   }
   if (
@@ -56,7 +57,8 @@ export const restoreCommand: Command<PlanApp, 'restore'> = async (app, [name], o
     )
   )
     throw usageError(
-      '--from, --nearest-proven, --accept-unproven, --accept-running, --as-copy and its mappings apply only to Restate.',
+      '--from, --nearest-proven, --accept-unproven, --accept-running, ' +
+        '--as-copy and its mappings apply only to Restate.',
     );
   if (name === undefined) return await restoreToPoint(app, connection, point ?? '', options);
   const acceptLoss = new Set(options.texts('acceptLoss').map(logId));
@@ -77,7 +79,10 @@ async function restoreToPoint(
   return finishPlan(app, connection, { plan, kind: restorePointKind }, options);
 }
 
-/** `restore --to POINT` for Restate: restores all nodes to one moment, from the repository or from volume copies. */
+/**
+ * `restore --to POINT` for Restate: restores all nodes to one moment, from the repository or from volume
+ * copies.
+ */
 async function restoreRestateToPoint(
   app: PlanApp,
   connection: RestateConnection,

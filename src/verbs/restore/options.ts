@@ -7,7 +7,12 @@ export const restore = [
     args: '[LOG]',
     summary: 'restore lost segments, a whole cluster or single objects from the repository',
     description:
-      'With LOG, it makes the segments that no server can supply readable from their backup. With --to, it restores all logs to a restore point, into a new, empty cluster. A Restate cluster can also be restored to any archived moment, or onto copies of its volumes. A restore from the repository is refused while the old cluster shows signs of life; --as-copy restores a staging copy beside it. With --service, it puts the past state of some objects back into the running Restate cluster, and leaves everything else as it is. Without --apply, it only prints the plan.',
+      'With LOG, it makes the segments that no server can supply readable from their backup. With --to, ' +
+      'it restores all logs to a restore point, into a new, empty cluster. A Restate cluster can also be ' +
+      'restored to any archived moment, or onto copies of its volumes. A restore from the repository is ' +
+      'refused while the old cluster shows signs of life; --as-copy restores a staging copy beside it. ' +
+      'With --service, it puts the past state of some objects back into the running Restate cluster, ' +
+      'and leaves everything else as it is. Without --apply, it only prints the plan.',
     examples: [
       'vlog-dr restore orders --apply',
       'vlog-dr restore --to latest --apply',

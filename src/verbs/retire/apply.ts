@@ -19,10 +19,10 @@ import { endingText, intervals, titleOf } from '../../plans/text.ts';
 import { draftRetire, losesMore, type RetireConsent, type RetirePlan, type RetirePlanInput } from './plan.ts';
 
 /**
- * Takes a server out of service (protocol §3). The store is retired before the chains record it. Otherwise, a later
- * recovery would ignore a store that still takes part and could hold a successor. If the run is killed in between, the
- * store refuses all clients, and a recovery that cannot reach it is `unproven` until the record is written. That is why
- * a failure in one log does not hold up the others.
+ * Takes a server out of service (protocol §3). The store is retired before the chains record it. Otherwise, a
+ * later recovery would ignore a store that still takes part and could hold a successor. If the run is killed
+ * in between, the store refuses all clients, and a recovery that cannot reach it is `unproven` until the
+ * record is written. That is why a failure in one log does not hold up the others.
  */
 function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, LogId[]> {
   const { server, storeId, alreadyRetired, logs } = plan;
@@ -56,7 +56,9 @@ function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetirePlan>, L
       const [first] = failed.values();
       if (first === undefined) return unrecorded;
       throw new DrError(first.code, {
-        message: `${server} is out of service, but this is not yet recorded in ${logsText([...failed.keys()])}: ${first.problem}`,
+        message:
+          `${server} is out of service, but this is not yet recorded in ${logsText([...failed.keys()])}: ` +
+          `${first.problem}`,
         hint: 'Fix the cause and resume the run. Until then, a recovery of these logs waits for that server.',
         cause: first,
       });
@@ -79,20 +81,22 @@ async function assertHolds(
   const holds = now.decision !== 'refuse' && now.stores.join() === plan.stores.join();
   if (holds && !losesMore(now, plan)) return observed.observation;
   throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: `The cluster has changed since the plan to retire ${plan.server} was made. ${now.problems.join(' ')}`,
+    message:
+      `The cluster has changed since the plan to retire ${plan.server} was made. ` +
+      `${now.problems.join(' ')}`,
   });
 }
 
 /**
- * Retires the store. The order of the steps protects against two concurrent runs that retire the only two copies of an
- * entry:
+ * Retires the store. The order of the steps protects against two concurrent runs that retire the only two
+ * copies of an entry:
  *
  *   1. Read this server's pledge count.
  *   2. Collect pledges to stay from the other servers.
  *   3. Check the plan against the servers that pledged.
  *
- * Of two such runs, one either raises the other server's count before that server is told to retire, or sees that the
- * other server is already retired.
+ * Of two such runs, one either raises the other server's count before that server is told to retire, or sees
+ * that the other server is already retired.
  */
 async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   const { server: id, generation, storeId } = plan;
@@ -110,15 +114,22 @@ async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
   if (reply?.kind === 'yes') return;
   if (reply?.kind === 'no' && reply.refusal.code === 'pledgedSince')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `${id} was not retired. Since the plan was made, it has received a new loglet, or it has become the last holder of entries because another server is being retired at the same time. It is still serving; no chain was changed.`,
-      hint: `Plan again, one server at a time. \`vlog-dr reconfigure LOG --exclude ${id} --apply\` moves a log off the server.`,
+      message:
+        `${id} was not retired. Since the plan was made, it has received a new loglet, or it has ` +
+        'become the last holder of entries because another server is being retired at the same time. ' +
+        'It is still serving; no chain was changed.',
+      hint:
+        'Plan again, one server at a time. ' +
+        `\`vlog-dr reconfigure LOG --exclude ${id} --apply\` moves a log off the server.`,
     });
   if (reply?.kind === 'no')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
       message: `${id} was not retired: ${describeReplies([reply])}. No chain was changed.`,
     });
   throw new DrError('E_UNREACHABLE', {
-    message: `${id} did not reply to the request to retire, so it may or may not be retired. No chain was changed.`,
+    message:
+      `${id} did not reply to the request to retire, so it may or may not be retired. ` +
+      'No chain was changed.',
     hint: 'Resume the run when the server is reachable.',
   });
 }
@@ -127,8 +138,8 @@ async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
 const MAX_ROUNDS = 8;
 
 /**
- * The retirement record counts only in an *activated* loglet. If the chain already has the record, the pending
- * reconfiguration is therefore completed.
+ * The retirement record counts only in an *activated* loglet. If the chain already has the record, the
+ * pending reconfiguration is therefore completed.
  */
 async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise<void> {
   const ctx = logContext(cluster, logId);
@@ -141,7 +152,9 @@ async function record(cluster: Cluster, plan: RetirePlan, logId: LogId): Promise
     await reconfigure(ctx, { retire: plan.stores, exclude: [plan.server] });
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `Other clients kept reconfiguring log ${logId}, so it does not yet record ${plan.server} as retired. The server itself refuses all requests; no entry was changed.`,
+    message:
+      `Other clients kept reconfiguring log ${logId}, so it does not yet record ${plan.server} as retired. ` +
+      'The server itself refuses all requests; no entry was changed.',
     hint: 'Resume the run.',
   });
 }
@@ -156,7 +169,9 @@ export const retireKind: PlanKind<RetirePlan> = {
     const { server, stores } = plan;
     return {
       results: { result: { server, stores, recordedIn } },
-      text: `${server} is out of service, and every log records that. Later recoveries do not need to wait for it.`,
+      text:
+        `${server} is out of service, and every log records that. ` +
+        'Later recoveries do not need to wait for it.',
       next: 'remove the server from the configuration.',
       exit: EXIT.done,
     };
@@ -177,7 +192,8 @@ function suggestNext({ server, needs }: RetirePlan, missing: readonly ConsentFla
 function retireText(plan: RetirePlan): string {
   return [
     titleOf(plan, `take ${plan.server} out of service permanently`),
-    `Stores: ${plan.stores.join(', ') || 'none known'}${plan.alreadyRetired ? '; it already refuses every generation' : ''}`,
+    `Stores: ${plan.stores.join(', ') || 'none known'}` +
+      `${plan.alreadyRetired ? '; it already refuses every generation' : ''}`,
     ...plan.logs.map(logText),
     ...endingText(plan),
   ].join('\n');
@@ -195,8 +211,8 @@ function logText(log: RetirePlan['logs'][number]): string {
 export const planRetire = planner(draftRetire, retireSteps);
 
 /**
- * Observes the cluster for `planRetire`. A server that was removed from the configuration can still be named, if a
- * loglet lists it.
+ * Observes the cluster for `planRetire`. A server that was removed from the configuration can still be named,
+ * if a loglet lists it.
  */
 export async function observeRetire(
   cluster: Cluster,
@@ -208,7 +224,8 @@ export async function observeRetire(
     throw refusal('E_UNKNOWN_SERVER', {
       message: `${server} is neither in the configuration nor named by any loglet.`,
     });
-  // The plan counts only the entries of the register's chain, and the server may hold the other side of a fork.
+  // The plan counts only the entries of the register's chain, and the server may hold the other side of a
+  // fork.
   await assertCurrent(cluster, { seen: observation, refusesForks: true });
   return { observation, clusterName: cluster.name, server, consent };
 }

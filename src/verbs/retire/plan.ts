@@ -42,7 +42,10 @@ export const retirePlanSchema = z.strictObject({
   generation: generationSchema.exactOptional(),
   alreadyRetired: z.boolean(),
   destroyed: z.boolean(),
-  /** The stores to record as retired. With `--destroyed`, this is every store that was ever named for the server. */
+  /**
+   * The stores to record as retired. With `--destroyed`, this is every store that was ever named for the
+   * server.
+   */
   stores: z.array(storeIdSchema),
   logs: z.array(
     z.strictObject({
@@ -84,7 +87,9 @@ export interface RetirePlanInput {
 
 type LogView = RetirePlan['logs'][number];
 
-/** Checks whether a server can be retired without losing data or preventing later proofs (protocol §3). Pure. */
+/**
+ * Checks whether a server can be retired without losing data or preventing later proofs (protocol §3). Pure.
+ */
 export function draftRetire(input: RetirePlanInput): Draft<RetirePlan> {
   const { observation, server, consent } = input;
   const answer = observation.servers.find((one) => one.serverId === server)?.answer;
@@ -137,7 +142,8 @@ export function losesMore(now: RetirePlan, plan: RetirePlan): boolean {
 }
 
 /**
- * An earlier disk of the server may still exist, so it is recorded only if the operator states that it is destroyed.
+ * An earlier disk of the server may still exist, so it is recorded only if the operator states that it is
+ * destroyed.
  */
 function storesToRecord(
   observation: Observation,
@@ -192,7 +198,8 @@ function onlyOnInStripe(
   const isHere = ({ serverId }: Copy): boolean => serverId === input.server;
   const elsewhere = copies.filter((copy) => !isHere(copy) && input.staying?.has(copy.serverId) !== false);
   const archived = segment.archive?.spans ?? [];
-  // Positions that were given up do not count, unless this server has them again. It may then hold the only copy.
+  // Positions that were given up do not count, unless this server has them again. It may then hold the only
+  // copy.
   const givenUp = (segment.lost ?? []).flatMap((span) => uncovered(span, copies.filter(isHere)));
   return uncovered({ from, to: end }, elsewhere)
     .flatMap((gap) => without(gap, [...archived, ...givenUp]))
@@ -221,9 +228,11 @@ function findBlockers(
     !observation.registerReadable &&
       'The MetaStore is unreachable, so it is unknown which logs use the server.',
     unregistered.length > 0 &&
-      `${server} has entries of ${logsText(unregistered)}, whose register is missing or damaged: run \`vlog-dr rebuild-metastore --from-loglets --apply\` first.`,
+      `${server} has entries of ${logsText(unregistered)}, whose register is missing or damaged: ` +
+        'run `vlog-dr rebuild-metastore --from-loglets --apply` first.',
     isUnfinished &&
-      `The recovery that started generation ${describeGeneration(generation)} is unfinished. Finish it first.`,
+      `The recovery that started generation ${describeGeneration(generation)} is unfinished. ` +
+        'Finish it first.',
     ...logs.flatMap(({ logId, inLastNodeset, pendingIn }) => {
       const first = `run \`vlog-dr reconfigure ${logId} --exclude ${server} --apply\` first.`;
       return listOf(
@@ -235,7 +244,10 @@ function findBlockers(
   );
 }
 
-/** Lists the server's logs that have no register. Without a register, nothing shows where a log's other copies are. */
+/**
+ * Lists the server's logs that have no register. Without a register, nothing shows where a log's other copies
+ * are.
+ */
 function withoutRegister({ servers, registers }: Observation, server: ServerId): LogId[] {
   const own = listLoglets({ servers: servers.filter(({ serverId }) => serverId === server) });
   const used = own.filter((one) => one.activatedAt !== undefined);
@@ -254,11 +266,17 @@ function withoutEnd(input: RetirePlanInput, logs: readonly LogView[]): string[] 
     const answering = new Set(findCopies(input, last).map((copy) => copy.serverId));
     if (recorded.has(logId) || last.loss !== undefined || isSealQuorum(system, answering)) return [];
     const settle = anyOfText(setsThatWouldSeal(system, answering));
-    return `Log ${logId} cannot record the retirement, because its last loglet cannot be sealed with the reachable servers. To resolve this, bring back any of these: ${settle}.`;
+    return (
+      `Log ${logId} cannot record the retirement, because its last loglet cannot be sealed with the ` +
+      `reachable servers. To resolve this, bring back any of these: ${settle}.`
+    );
   });
 }
 
-/** The retirement is recorded in a new loglet, so the remaining servers must be able to host it and its successor. */
+/**
+ * The retirement is recorded in a new loglet, so the remaining servers must be able to host it and its
+ * successor.
+ */
 function withoutPlace({ observation, server }: RetirePlanInput, logs: readonly LogView[]): string[] {
   const left = observation.servers.filter(
     ({ serverId, answer }) =>
@@ -269,7 +287,9 @@ function withoutPlace({ observation, server }: RetirePlanInput, logs: readonly L
     .filter(({ logId, chain }) => !recorded.has(logId) && !canContinue(chain, left))
     .map(
       ({ logId, chain }) =>
-        `Without ${server}, the next loglet of log ${logId} cannot be placed: it must be ${logServerRules(chain.nextRules).map(describeRule).join(', or ')}. First start the unreachable servers, or add another server.`,
+        `Without ${server}, the next loglet of log ${logId} cannot be placed: ` +
+        `it must be ${logServerRules(chain.nextRules).map(describeRule).join(', or ')}. ` +
+        'First start the unreachable servers, or add another server.',
     );
 }
 
@@ -285,10 +305,12 @@ function notices(
   return listOf(
     isSilent &&
       !consent.destroyed &&
-      `${server} is unreachable, so it cannot be instructed to stop. Start it, or pass --destroyed if all of its disks are destroyed.`,
+      `${server} is unreachable, so it cannot be instructed to stop. ` +
+        'Start it, or pass --destroyed if all of its disks are destroyed.',
     !isSilent &&
       earlier.length > 0 &&
-      `Earlier disks of ${server} (${earlier.join(', ')}) are not recorded as gone unless --destroyed is given.`,
+      `Earlier disks of ${server} (${earlier.join(', ')}) are not recorded as gone ` +
+        'unless --destroyed is given.',
     describeStripesWithoutSpare(observation, server),
     ...logs
       .filter(({ onlyHere }) => onlyHere.length > 0)
@@ -300,8 +322,8 @@ function notices(
 }
 
 /**
- * Warns of segments that would permanently lose a copy of a stripe. A server holds at most one stripe of a segment, so
- * only a server that holds none of them can take over.
+ * Warns of segments that would permanently lose a copy of a stripe. A server holds at most one stripe of a
+ * segment, so only a server that holds none of them can take over.
  */
 function describeStripesWithoutSpare(
   { servers, registers }: Observation,
@@ -326,5 +348,9 @@ function describeStripesWithoutSpare(
   );
   if (first === undefined) return undefined;
   const more = rest.length > 0 ? ` and of ${rest.length} more` : '';
-  return `${server} holds a stripe of ${first}${more}. Every other reachable server already holds a stripe, so none can take over that copy. To keep the number of copies, first add a server and run \`vlog-dr repair --replace ${server} --apply\`.`;
+  return (
+    `${server} holds a stripe of ${first}${more}. Every other reachable server already holds a stripe, ` +
+    'so none can take over that copy. To keep the number of copies, ' +
+    `first add a server and run \`vlog-dr repair --replace ${server} --apply\`.`
+  );
 }

@@ -44,7 +44,8 @@ export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
   const reviewed = await describeRunPlan(app, runId, planJson);
   app.out.result({ run: summary, cluster: head.cluster, steps }, () =>
     [
-      `${summary.command} of ${head.cluster.name}, ${summary.state}, started ${momentText(head.at)}${head.by === undefined ? '' : ` by ${head.by}`}`,
+      `${summary.command} of ${head.cluster.name}, ${summary.state}, started ${momentText(head.at)}` +
+        `${head.by === undefined ? '' : ` by ${head.by}`}`,
       ...(head.consent === undefined ? [] : [CONSENTED[head.consent]]),
       app.out.table(['step', 'outcome', 'took', 'message'], steps.map(toStepRow)),
       '',
@@ -55,8 +56,8 @@ export const runsShowCommand: Command<PlanApp> = async (app, [runId = '']) => {
 };
 
 /**
- * Returns the error text if the plan cannot be decoded, because a journal is still useful if another version of this
- * tool wrote its plan.
+ * Returns the error text if the plan cannot be decoded, because a journal is still useful if another version
+ * of this tool wrote its plan.
  */
 export async function describeRunPlan({ out }: PlanApp, runId: string, planJson: string): Promise<string> {
   try {

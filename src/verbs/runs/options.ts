@@ -4,7 +4,8 @@ export const runs = [
     args: '<FILE>',
     summary: 'apply a plan that was saved with --plan-out',
     description:
-      'Checks that the plan still holds, asks for confirmation, and applies it. If it is interrupted, run the same command again.',
+      'Checks that the plan still holds, asks for confirmation, and applies it. ' +
+      'If it is interrupted, run the same command again.',
     examples: ['vlog-dr apply plan.json'],
     load: async () => (await import('./command.ts')).applyCommand,
   },
@@ -28,7 +29,8 @@ export const runs = [
     args: '<ID>',
     summary: 'resume a run that was killed or interrupted',
     description:
-      'Continues from the first step that the journal does not record as done. The result is the same as that of an uninterrupted run.',
+      'Continues from the first step that the journal does not record as done. ' +
+      'The result is the same as that of an uninterrupted run.',
     examples: ['vlog-dr runs resume "$RUN_ID"'],
     load: async () => (await import('./command.ts')).runsResumeCommand,
   },

@@ -19,7 +19,8 @@ export const sealCommand: Command<PlanApp, 'seal'> = async (app, names, options)
     options.refuse(['loglet'], 'does not apply to Restate: Restate can seal only the last loglet of a log');
     options.refuse(
       ['metastoreDown'],
-      'does not apply to Restate: a seal that cannot be recorded in the chain stops the log until the store is rebuilt',
+      'does not apply to Restate: ' +
+        'a seal that cannot be recorded in the chain stops the log until the store is rebuilt',
     );
     return endLog(app, connection, names, { command: 'seal', request: {} }, options);
   }
@@ -52,7 +53,8 @@ export async function endLog(
     throw usageError(`Restate logs are identified by numbers, not ${JSON.stringify(log)}.`);
   options.refuse(
     ['acceptLoss'],
-    'does not apply to Restate: use `rebuild-metastore --without-silent` to give up records that only lost nodes had',
+    'does not apply to Restate: ' +
+      'use `rebuild-metastore --without-silent` to give up records that only lost nodes had',
   );
   const state = await observeEnd(restateDeps(connection), Number(log));
   const plan = planEndLog({ command, state, cluster: { name: connection.config.cluster.name }, request });

@@ -6,7 +6,9 @@ export const seal = [
     args: '[LOG...]',
     summary: "seal a log's last loglet with the reachable servers",
     description:
-      'Stops the loglet from accepting appends, and settles where it ends. The log then needs a new loglet, so you usually want `reconfigure`, which does both. Without --apply, it only prints the plan.',
+      'Stops the loglet from accepting appends, and settles where it ends. ' +
+      'The log then needs a new loglet, so you usually want `reconfigure`, which does both. ' +
+      'Without --apply, it only prints the plan.',
     examples: ['vlog-dr seal orders --apply'],
     options: [
       ['--all', 'seal every log for which `assess` recommends it'],

@@ -17,7 +17,9 @@ export const serve = [
     path: 'serve logserver',
     summary: 'run a LogServer in the foreground',
     description:
-      'Stores copies of loglets, and runs until it is interrupted. Pass --format on the first start only, and then admit the new store with `admit`. Listening beyond loopback requires TLS and a file of tokens.',
+      'Stores copies of loglets, and runs until it is interrupted. ' +
+      'Pass --format on the first start only, and then admit the new store with `admit`. ' +
+      'Listening beyond loopback requires TLS and a file of tokens.',
     examples: [
       'vlog-dr serve logserver --data-dir data/s1 --server-id s1 --cluster-id "$CLUSTER_ID" --port 7070 --peers vlog-dr.yaml --format',
     ],
@@ -37,7 +39,8 @@ export const serve = [
     path: 'serve metastore',
     summary: 'serve a `file` MetaStore over HTTP, in the foreground',
     description:
-      'Serves the registers in one directory, and runs until it is interrupted. The directory is not replicated. Listening beyond loopback requires TLS and a file of tokens.',
+      'Serves the registers in one directory, and runs until it is interrupted. ' +
+      'The directory is not replicated. Listening beyond loopback requires TLS and a file of tokens.',
     examples: ['vlog-dr serve metastore --dir data/metastore --port 7071'],
     options: [
       ['--dir <DIR>', 'the directory that holds the registers'],

@@ -17,8 +17,8 @@ interface Acked {
 }
 
 /**
- * Reads back every acknowledged position of one log and compares its digest. An unreachable server does not count as a
- * loss. In that case this throws, and makes no claim about the unread positions.
+ * Reads back every acknowledged position of one log and compares its digest. An unreachable server does not
+ * count as a loss. In that case this throws, and makes no claim about the unread positions.
  */
 export async function verifyAcked(
   log: VirtualLog,
@@ -87,9 +87,9 @@ const ackedEntrySchema = z.object({
 export type AckedEntry = z.infer<typeof ackedEntrySchema>;
 
 /**
- * Parses an `acked.jsonl` and groups its lines by log. A truncated last line is ignored: the load generator was killed
- * while writing it, so that append was never reported as acknowledged. Any other damaged line is an error, because
- * skipping it would make the check worthless.
+ * Parses an `acked.jsonl` and groups its lines by log. A truncated last line is ignored: the load generator
+ * was killed while writing it, so that append was never reported as acknowledged. Any other damaged line is
+ * an error, because skipping it would make the check worthless.
  */
 export function parseAcked(text: string, file: string): Map<string, AckedEntry[]> {
   const lines = text.split('\n').map((line) => line.trim());

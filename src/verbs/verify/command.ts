@@ -34,8 +34,8 @@ import {
 } from './result.ts';
 
 /**
- * `verify` reads every copy of every entry. `verify --acked FILE` reads, as a client would, the entries that were
- * acknowledged to a load generator. Exit codes: 0 intact, 3 at risk, 4 lost, 5 no server is reachable.
+ * `verify` reads every copy of every entry. `verify --acked FILE` reads, as a client would, the entries that
+ * were acknowledged to a load generator. Exit codes: 0 intact, 3 at risk, 4 lost, 5 no server is reachable.
  */
 export const verifyCommand: Command<Cli & Files & Clusters, 'verify'> = async (app, _, options) => {
   const file = options.text('acked');
@@ -99,7 +99,10 @@ function losses(app: Cli & Files & Clusters, checked: number, lost: readonly Los
   const rows = lost.slice(0, 100).map((one) => [one.logId, String(one.position), one.problem, one.detail]);
   const more =
     lost.length > rows.length ? `\n… and ${lost.length - rows.length} more (--json lists all)` : '';
-  return `${lost.length} of ${checked} acknowledged entries cannot be read back:\n${app.out.table(['log', 'position', 'problem', 'detail'], rows)}${more}`;
+  return (
+    `${lost.length} of ${checked} acknowledged entries cannot be read ` +
+    `back:\n${app.out.table(['log', 'position', 'problem', 'detail'], rows)}${more}`
+  );
 }
 
 interface VerifyOptions {
@@ -109,12 +112,15 @@ interface VerifyOptions {
   readonly acceptLoss?: (logs: readonly LogId[]) => ReadonlySet<LogId>;
 }
 
-/** Most logs are small, so they are read concurrently. Otherwise a thousand logs would wait for each reply in turn. */
+/**
+ * Most logs are small, so they are read concurrently. Otherwise a thousand logs would wait for each reply in
+ * turn.
+ */
 const LOGS_AT_A_TIME = 8;
 
 /**
- * Reads everything back. It compares the copies with each other, the chain with the loglets, and the backups with the
- * chain.
+ * Reads everything back. It compares the copies with each other, the chain with the loglets, and the backups
+ * with the chain.
  */
 export async function verify(cluster: Cluster, options: VerifyOptions = {}): Promise<Verification> {
   const state = deriveState(await observeCluster(cluster, 'all'));
@@ -178,8 +184,8 @@ function isAccepted({ kind, logId }: VerifyProblem, accepted: Verification['acce
 }
 
 /**
- * Chooses the command that lifts the freeze. Reading may reveal losses that the loglet states did not, so the choice
- * depends on both.
+ * Chooses the command that lifts the freeze. Reading may reveal losses that the loglet states did not, so the
+ * choice depends on both.
  */
 function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): VerifyProblem {
   const { code, logId } = problem;
@@ -193,7 +199,8 @@ function withNext(problem: VerifyProblem, problems: readonly VerifyProblem[]): V
 }
 
 /**
- * Checks the backups' integrity, and compares them with the registers and with the chain digests in the descriptors.
+ * Checks the backups' integrity, and compares them with the registers and with the chain digests in the
+ * descriptors.
  */
 async function checkBackups(
   cluster: Cluster,
@@ -217,8 +224,8 @@ async function checkBackups(
 }
 
 /**
- * Every descriptor carries the digest of the chain that it extends. The snapshot of that version must have the same
- * digest.
+ * Every descriptor carries the digest of the chain that it extends. The snapshot of that version must have
+ * the same digest.
  */
 async function checkOrigins(snapshots: Snapshots, log: LogState): Promise<VerifyProblem[]> {
   const digests = new Map<string, string>();
@@ -230,7 +237,9 @@ async function checkOrigins(snapshots: Snapshots, log: LogState): Promise<Verify
     if (descriptor === undefined) return [];
     const extended = digests.get(nameOf(descriptor.generation, descriptor.chainVersion - 1));
     if (extended === undefined || extended === descriptor.chainDigest) return [];
-    const message = `Segment ${index} was created from a version ${descriptor.chainVersion - 1} of the chain of log ${log.logId} that differs from the one in the repository.`;
+    const message =
+      `Segment ${index} was created from a version ${descriptor.chainVersion - 1} of the chain ` +
+      `of log ${log.logId} that differs from the one in the repository.`;
     return backupProblem(log.logId, message);
   });
 }
@@ -252,9 +261,9 @@ interface Found {
 const AT_A_TIME = 8;
 
 /**
- * Makes the changes that are allowed once everything has been read. It first records the losses that the operator
- * accepts, so that `assess` mentions them but no longer asks for action. It then allows the logs that a recovery froze
- * to be trimmed again. It does neither for a log whose register is out of date.
+ * Makes the changes that are allowed once everything has been read. It first records the losses that the
+ * operator accepts, so that `assess` mentions them but no longer asks for action. It then allows the logs
+ * that a recovery froze to be trimmed again. It does neither for a log whose register is out of date.
  */
 export async function release(
   cluster: Cluster,
@@ -304,7 +313,10 @@ function withLost(segment: Segment, all: readonly Lost[]): Segment {
   return more.length === 0 ? segment : { ...segment, lost: union([...(segment.lost ?? []), ...more]) };
 }
 
-/** A log with a loss stays frozen until the operator accepts it: an old disk or a backup may have been forgotten. */
+/**
+ * A log with a loss stays frozen until the operator accepts it: an old disk or a backup may have been
+ * forgotten.
+ */
 function isHeld(logId: LogId, { problems, accepted }: Found): boolean {
   return findLosses(logId, problems).some((loss) => !isAcceptable(loss) || !accepted.has(logId));
 }
@@ -314,8 +326,8 @@ function findLosses(logId: LogId, problems: readonly VerifyProblem[]): VerifyPro
 }
 
 /**
- * Whether the operator can accept this problem as a loss. Missing entries qualify, because a trim cannot delete entries
- * that no server has. Conflicting entries do not, because no flag can resolve them.
+ * Whether the operator can accept this problem as a loss. Missing entries qualify, because a trim cannot
+ * delete entries that no server has. Conflicting entries do not, because no flag can resolve them.
  */
 function isAcceptable({ kind, code }: VerifyProblem): boolean {
   return kind === 'lost' || code === 'SEGMENT_LOST';

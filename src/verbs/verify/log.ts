@@ -21,8 +21,8 @@ import type { VerifyProblem } from './result.ts';
 export type LogCheck = Awaited<ReturnType<typeof verifyLog>>;
 
 /**
- * The number of segments that are verified concurrently. Several logs are verified at once too, so it must stay low
- * enough for a server to answer each digest request in time.
+ * The number of segments that are verified concurrently. Several logs are verified at once too, so it must
+ * stay low enough for a server to answer each digest request in time.
  */
 const SEGMENTS_AHEAD = 4;
 
@@ -67,8 +67,8 @@ export async function verifyLog(
 }
 
 /**
- * Reading a large log takes hours. If a copy stops because the log was trimmed meanwhile, the comparison restarts from
- * the new trim point.
+ * Reading a large log takes hours. If a copy stops because the log was trimmed meanwhile, the comparison
+ * restarts from the new trim point.
  */
 async function compareSegment(
   { logServers, metaStore }: Cluster,
@@ -86,9 +86,9 @@ async function compareSegment(
 }
 
 /**
- * The spans to read from each copy. Entries above a final end are only quarantined, and those below the trim point are
- * not guaranteed. Positions that were given up are read from any copy that has them again; a copy that was made without
- * them reports them as corrupt.
+ * The spans to read from each copy. Entries above a final end are only quarantined, and those below the trim
+ * point are not guaranteed. Positions that were given up are read from any copy that has them again; a copy
+ * that was made without them reports them as corrupt.
  */
 function spansOf(info: LogletInfo, trimPoint: Position, end: Position): CopySpan[] {
   return liveCopies(info).flatMap(({ serverId, state }) => {
@@ -127,7 +127,9 @@ function dataProblems(
       ...about,
       weighs: 'risk',
       kind: 'unreadable copy',
-      message: `The copy of ${where} on ${serverId} could not be read to its end: ${why}. The rest of that copy is not verified.`,
+      message:
+        `The copy of ${where} on ${serverId} could not be read to its end: ${why}. ` +
+        'The rest of that copy is not verified.',
       servers: [serverId],
       next: null,
     });
@@ -136,7 +138,9 @@ function dataProblems(
       ...about,
       weighs: 'loss',
       kind: 'different',
-      message: `Copies of ${where} hold different entries at ${counted(compared.different)}. It is unknown which entry was acknowledged, so do not change these copies.`,
+      message:
+        `Copies of ${where} hold different entries at ${counted(compared.different)}. ` +
+        'It is unknown which entry was acknowledged, so do not change these copies.',
       servers: liveCopies(info).map((copy) => copy.serverId),
       positions: [...compared.different],
       next: null,
@@ -157,7 +161,8 @@ function goneProblem(where: string, positions: Span[], mayHave: readonly string[
     weighs: isLost ? 'loss' : 'risk',
     kind: isLost ? 'lost' : 'unreachable',
     message: isLost
-      ? `${what}, although every member of its nodeset answered. They are lost, unless a backup of the log's data has them.`
+      ? `${what}, although every member of its nodeset answered. ` +
+        "They are lost, unless a backup of the log's data has them."
       : `${what}. ${listed(mayHave)} may have them.`,
     positions,
     next: null,
@@ -176,7 +181,9 @@ function descriptorProblems({ logId, register }: LogState, info: LogletInfo): Ve
   const differing = info.copies.filter(({ state }) => !isDescribedBy(segment, state.descriptor));
   if (differing.length === 0) return [];
   const servers = differing.map((copy) => copy.serverId);
-  const message = `The descriptor of ${info.logletId} on ${listed(servers)} does not match the register of log ${logId} for segment ${info.index}. These copies are not used.`;
+  const message =
+    `The descriptor of ${info.logletId} on ${listed(servers)} does not match the register of ` +
+    `log ${logId} for segment ${info.index}. These copies are not used.`;
   const about = { logId, logletId: info.logletId, servers };
   return [{ weighs: 'risk', kind: 'descriptor', ...about, message, next: nextCommand('assess') }];
 }
@@ -186,7 +193,9 @@ function openProblems({ logId }: LogState, info: LogletInfo): VerifyProblem[] {
   const open = liveMembers(info).filter((copy) => copy.state.close === undefined);
   if (open.length === 0) return [];
   const servers = open.map((copy) => copy.serverId);
-  const message = `${listed(servers)} ${inflect(servers.length, 'does', 'do')} not know that segment ${info.index} of log ${logId} has ended.`;
+  const message =
+    `${listed(servers)} ${inflect(servers.length, 'does', 'do')} not know that segment ` +
+    `${info.index} of log ${logId} has ended.`;
   const about = { logId, logletId: info.logletId, servers };
   return [{ weighs: 'note', kind: 'not closed', ...about, message, next: nextCommand('repair') }];
 }
@@ -199,7 +208,9 @@ async function verifyArchived({ archive }: Cluster, logId: LogId, segment: Segme
   const about = { logId, logletId } as const;
   const where = `segment ${index} of log ${logId}`;
   if (archive === undefined) {
-    const message = `The entries of ${where} are in repository ${place.repositoryId}, but no repository is configured, so they are not verified.`;
+    const message =
+      `The entries of ${where} are in repository ${place.repositoryId}, ` +
+      'but no repository is configured, so they are not verified.';
     result.problems.push({ ...about, weighs: 'risk', kind: 'backup', message, next: null });
     return result;
   }
@@ -224,7 +235,9 @@ function toProblem(where: string, spans: readonly Span[], error: PortError): Ver
   return {
     weighs: isLost ? 'loss' : 'risk',
     kind: isLost ? 'lost' : 'unreachable',
-    message: `In ${where}, positions ${ranges(spans)} (exclusive) exist only in the repository, and cannot be read from it: ${error.message}.`,
+    message:
+      `In ${where}, positions ${ranges(spans)} (exclusive) exist only in the repository, ` +
+      `and cannot be read from it: ${error.message}.`,
     positions: spans.map(({ from, to }) => ({ from, to })),
     next: null,
   };

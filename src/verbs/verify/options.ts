@@ -3,7 +3,8 @@ export const verify = [
     path: 'verify',
     summary: 'read everything back, and compare all copies',
     description:
-      'Compares the copies of each entry with each other, the chains with the loglets, and the backups with the chains. After a recovery, run it with --apply to allow trimming again.',
+      'Compares the copies of each entry with each other, the chains with the loglets, ' +
+      'and the backups with the chains. After a recovery, run it with --apply to allow trimming again.',
     examples: ['vlog-dr verify', 'vlog-dr verify --apply --accept-loss orders'],
     options: [
       ['--probe', 'Restate: also add a segment to every log, to prove that this is possible'],

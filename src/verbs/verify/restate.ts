@@ -34,13 +34,14 @@ export interface RestateVerifyRequest {
 const LOGS_AT_A_TIME = 16;
 
 /**
- * Runs the `assess` checks, and checks the copies of every record and the tail of every log. Changes nothing unless
- * `probe` is set.
+ * Runs the `assess` checks, and checks the copies of every record and the tail of every log. Changes nothing
+ * unless `probe` is set.
  */
 export async function verifyRestate({ deps, clock, probe }: RestateVerifyRequest): Promise<Verification> {
   const { cluster } = deps;
   const assessment = await assessRestate(deps, clock);
-  // If the metadata store is lost, which is already a finding, the nodes' caches show where the records belong.
+  // If the metadata store is lost, which is already a finding, the nodes' caches show where the records
+  // belong.
   const { set: known } = decodeSet('store', 'the store', (await readRegisters(cluster)).set);
   const nodes = located(known.nodes?.nodes ?? [], assessment);
   // A probe seals a log and briefly delays its calls, so logs are probed one at a time.
@@ -134,7 +135,9 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
       kind: 'unreachable',
       servers: silent,
       positions: missing,
-      message: `Some records of loglet ${logletId} are not on any reachable node. Do not delete the data of ${listed(silent)}, which may hold them.`,
+      message:
+        `Some records of loglet ${logletId} are not on any reachable node. ` +
+        `Do not delete the data of ${listed(silent)}, which may hold them.`,
     });
   else if (missing.length > 0)
     problems.push({
@@ -150,12 +153,16 @@ function findProblems({ missing, thin, silent }: RecordCheck, logletId: string):
       weighs: 'risk',
       kind: 'too few copies',
       positions: thin,
-      message: `Some records of loglet ${logletId} are on fewer nodes than they should be${silent.length > 0 ? `, not counting ${listed(silent)}, which could not be queried` : ''}.`,
+      message:
+        `Some records of loglet ${logletId} are on fewer nodes than they should ` +
+        `be${silent.length > 0 ? `, not counting ${listed(silent)}, which could not be queried` : ''}.`,
     });
   return problems;
 }
 
-/** Reports nodes whose cached registers are out of date. Epochs are skipped, because nodes do not cache them. */
+/**
+ * Reports nodes whose cached registers are out of date. Epochs are skipped, because nodes do not cache them.
+ */
 function oldRegisters({ logServers, metaStore: { registers = {} } }: Assessment): VerifyProblem[] {
   return logServers.flatMap(({ id, state, node }) => {
     const old = Object.entries(registers).filter(([key, version]) => {
@@ -190,8 +197,8 @@ interface RecordCheck {
 }
 
 /**
- * Looks for the records of [segment.base, end) on every node. Restate repairs under-replicated records when it seals a
- * loglet. Records below a trim point are not required.
+ * Looks for the records of [segment.base, end) on every node. Restate repairs under-replicated records when
+ * it seals a loglet. Records below a trim point are not required.
  */
 async function checkRecords(
   cluster: RestateCluster,

@@ -51,7 +51,10 @@ export const verificationSchema = z.object({
     copies: z.number(),
     /** The positions that were compared across all copies. */
     positions: z.number(),
-    /** The entries read from all copies. It is 0 for Restate, whose nodes are only asked which records they hold. */
+    /**
+     * The entries read from all copies. It is 0 for Restate, whose nodes are only asked which records they
+     * hold.
+     */
     entries: z.number(),
     bytes: z.number(),
     descriptors: z.number(),
@@ -70,8 +73,8 @@ export type Verification = Omit<Frozen<z.infer<typeof verificationSchema>>, 'pro
 };
 
 /**
- * The findings that concern the data, and their weights. The other findings concern the ability to append, which
- * `verify` does not check.
+ * The findings that concern the data, and their weights. The other findings concern the ability to append,
+ * which `verify` does not check.
  */
 const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = {
   FORK: 'loss',

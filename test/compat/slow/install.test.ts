@@ -8,7 +8,10 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ES_ONLY } from '../../../.build/installed.js';
 import { CHECKOUT } from '../support/build.ts';
 
-/** Installs the last commit in every documented way, outside the checkout, and runs the drill from each installation. */
+/**
+ * Installs the last commit in every documented way, outside the checkout, and runs the drill from each
+ * installation.
+ */
 
 const env = {
   ...process.env,
@@ -69,7 +72,8 @@ test.each(['tarball', 'git'] as const)(
     await run(project, 'npm', 'install', sources[source]);
     await expectDrillToHold(join(project, 'node_modules/.bin/vlog-dr'));
     const script =
-      "import('vlog-dr').then(({ connect }) => console.log(typeof connect, typeof require('vlog-dr').connect))";
+      "import('vlog-dr').then(({ connect }) => console.log(typeof connect, " +
+      "typeof require('vlog-dr').connect))";
     expect(await run(project, process.execPath, '-e', script)).toBe('function function\n');
     // The project resolves the dependencies without our lock file, so it may get newer versions of them.
     const loadAll = `(async () => {

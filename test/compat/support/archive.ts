@@ -3,8 +3,9 @@ import { dirname, join, relative } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 
 /**
- * A directory as one small file: Brotli-compressed JSON that maps each path to its bytes, one character per byte.
- * Formatters and line-ending conversion cannot touch the files inside, and unpacking needs nothing but Node.
+ * A directory as one small file: Brotli-compressed JSON that maps each path to its bytes, one character per
+ * byte. Formatters and line-ending conversion cannot touch the files inside, and unpacking needs nothing but
+ * Node.
  */
 export type Files = Record<string, { size: number; bytes: string }>;
 
@@ -17,7 +18,8 @@ export async function readFiles(
     const path = relative(dir, join(entry.parentPath, entry.name));
     if (!entry.isFile() || !isWanted(path)) continue;
     const content = await readFile(join(dir, path));
-    // A store's file ends in megabytes of reserved zeros. Unpacking restores them by extending the file to `size`.
+    // A store's file ends in megabytes of reserved zeros. Unpacking restores them by extending the file to
+    // `size`.
     const end = content.findLastIndex((byte) => byte !== 0) + 1;
     files[path] = { size: content.length, bytes: content.toString('latin1', 0, end) };
   }

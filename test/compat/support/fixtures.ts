@@ -25,7 +25,10 @@ export function readRecord(release: string): { surface: Surface; shapes: Shapes;
   };
 }
 
-/** The code in this checkout. It runs inside the test's process, which is much faster than starting the program. */
+/**
+ * The code in this checkout. It runs inside the test's process, which is much faster than starting the
+ * program.
+ */
 export class CurrentOperator extends Operator {
   constructor(dir: string) {
     super(new Build(CHECKOUT), dir);

@@ -5,8 +5,8 @@ import type { Operator } from './build.ts';
 /** Builds up the history of a cluster, using only the commands of the release under test. */
 
 /**
- * Plans and journals contain the path of this directory. The path is fixed so that it reveals nothing about the
- * recording machine.
+ * Plans and journals contain the path of this directory. The path is fixed so that it reveals nothing about
+ * the recording machine.
  */
 export const FIXTURE_DIR = '/tmp/vlog-dr-fixture';
 export const ENTRIES = 150;
@@ -34,7 +34,10 @@ export async function loseMetaStore(operator: Operator): Promise<void> {
   await operator.run('force-new-cluster --plan-out DIR/plans/force-new-cluster.json', 0, 3);
 }
 
-/** Starts the saved rebuild, and kills it once it has journaled the second plan, which it makes after the fence. */
+/**
+ * Starts the saved rebuild, and kills it once it has journaled the second plan, which it makes after the
+ * fence.
+ */
 export async function interruptRebuild(operator: Operator): Promise<void> {
   await mustKill(operator, 'apply DIR/plans/rebuild-metastore.json --yes', 2, 'observe behind the fence');
 }
@@ -45,8 +48,8 @@ export async function finishRebuild(operator: Operator): Promise<void> {
 }
 
 /**
- * Damages one entry on one server and makes that server detect the damage. Then saves a plan of every other kind, and
- * kills a playbook during its repair so that the run stays open.
+ * Damages one entry on one server and makes that server detect the damage. Then saves a plan of every other
+ * kind, and kills a playbook during its repair so that the run stays open.
  */
 export async function damageAndLeaveRunOpen(operator: Operator): Promise<void> {
   const { logs } = await operator.json('assess', 0, 3);
@@ -61,8 +64,8 @@ export async function damageAndLeaveRunOpen(operator: Operator): Promise<void> {
 }
 
 /**
- * Produces the backups, plans and journals of a Restate cluster. vlog-dr is not responsible for the compatibility of
- * the nodes' own data.
+ * Produces the backups, plans and journals of a Restate cluster. vlog-dr is not responsible for the
+ * compatibility of the nodes' own data.
  */
 export async function startRestate(operator: Operator): Promise<void> {
   await operator.run('sandbox up --driver restate --metastore etcd --repo file://DIR/repository');

@@ -1,8 +1,10 @@
 /**
- * The part of a JSON Schema that a program relies on, in a form that is small enough to keep for every release.
+ * The part of a JSON Schema that a program relies on, in a form that is small enough to keep for every
+ * release.
  *
- * A shape is a list of alternatives. Each is a type name (`string`), a constant (`="ok"`), an array (`{ "[]": shape }`) or an
- * object. The key of an optional field ends in `?`, and `*` stands for the keys of a record.
+ * A shape is a list of alternatives. Each is a type name (`string`), a constant (`="ok"`), an array
+ * (`{ "[]": shape }`) or an object. The key of an optional field ends in `?`, and `*` stands for the keys of
+ * a record.
  */
 export type Shape = Alternative[];
 type Alternative = string | { [key: string]: Shape };
@@ -55,8 +57,8 @@ export function toShape(schema: JsonSchema, root: object = schema, open: readonl
 export type Direction = 'output' | 'input';
 
 /**
- * Lists the changes that would break a program written against `before`. Additions are allowed: new fields of an output,
- * new optional fields of an input, new constants, and new kinds of objects in a union.
+ * Lists the changes that would break a program written against `before`. Additions are allowed: new fields of
+ * an output, new optional fields of an input, new constants, and new kinds of objects in a union.
  */
 export function findBreaks(before: Shape, now: Shape, direction: Direction, path = ''): string[] {
   if (before.includes('any') || (direction === 'input' && now.includes('any'))) return [];
@@ -79,14 +81,18 @@ function findBreaksIn(before: Alternative, now: Shape, direction: Direction, pat
   const candidates = (sameTags.length > 0 ? sameTags : sameType).map((one) =>
     findFieldBreaks(before, one, direction, path),
   );
-  // Assume that the alternative with the fewest breaking changes is the one that replaced the old alternative.
+  // Assume that the alternative with the fewest breaking changes is the one that replaced the old
+  // alternative.
   const [closest] = candidates.sort((a, b) => a.length - b.length);
   return closest ?? [`${path} is no longer ${typeName(before)}`];
 }
 
 type Fields = Exclude<Alternative, string>;
 
-/** A tag is a field with one constant value, such as `event: "alarm"`. It distinguishes the objects of a union. */
+/**
+ * A tag is a field with one constant value, such as `event: "alarm"`. It distinguishes the objects of a
+ * union.
+ */
 function hasSameTags(before: Fields, now: Fields): boolean {
   return Object.entries(before).every(([key, [only, ...others]]) => {
     const isTag = others.length === 0 && typeof only === 'string' && only.startsWith('=');

@@ -7,7 +7,10 @@ import { type Shape, toShape } from './shapes.ts';
 
 /** Everything that a release offers to programs. */
 export interface Surface {
-  /** Usage lines such as `log read <LOG>`, each with its flags such as `--from <POSITION>`. Global flags are under ``. */
+  /**
+   * Usage lines such as `log read <LOG>`, each with its flags such as `--from <POSITION>`. Global flags are
+   * under ``.
+   */
   readonly commands: Record<string, string[]>;
   readonly environment: string[];
   /** The exit code of each error code. */
@@ -32,7 +35,8 @@ export async function readCommands(build: Build, path: string[] = []): Promise<S
   const flags = [...section('Options').matchAll(/^ {2}(--[a-z-]+(?: [<[]\S+[>\]])?)/gm)].map(
     ([, one]) => one ?? '',
   );
-  // The program's own help lists the commands under one heading for each task. Earlier releases had a single heading.
+  // The program's own help lists the commands under one heading for each task. Earlier releases had a single
+  // heading.
   const listed = path.length === 0 ? stdout.replace(section('Options'), '') : section('Commands');
   const verbs = [...listed.matchAll(/^ {2}([a-z-]+)/gm)].map(([, one]) => one ?? '');
   const usage = /^Usage: vlog-dr (.*)$/m.exec(stdout)?.[1]?.replace(/ ?\[options\]/, '') ?? '';

@@ -42,7 +42,9 @@ export async function restart(operator: Operator, id: string) {
   await operator.run(`sandbox start ${id}`);
 }
 
-/** Follows docs/operations/upgrade.md while a client of the release appends, and checks that nothing is lost. */
+/**
+ * Follows docs/operations/upgrade.md while a client of the release appends, and checks that nothing is lost.
+ */
 export async function upgradeUnderLoad(release: string, metaStore: string) {
   const { old, current } = await startRelease(release, metaStore);
   await history.loseMetaStore(old);
@@ -52,7 +54,8 @@ export async function upgradeUnderLoad(release: string, metaStore: string) {
   const oldFollower = inBackground(old, 'backup --follow');
   await expectProgress(old);
 
-  // Upgrade the tool first. It must work with the old servers, including the one that reports a damaged entry.
+  // Upgrade the tool first. It must work with the old servers, including the one that reports a damaged
+  // entry.
   const { logServers, findings } = await current.json('assess', 3);
   expect(logServers.map(({ state }: { state: string }) => state)).toEqual(SERVERS.map(() => 'ok'));
   expect(findings).toContainEqual(expect.objectContaining({ code: 'ENTRIES_CORRUPT' }));

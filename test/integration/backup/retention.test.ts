@@ -21,7 +21,10 @@ async function findKeys(part: string): Promise<string[]> {
   return await keysWith(await openFileRepository(`file://${sandbox.dir}.repo`), part);
 }
 
-/** Runs a follower until it has created this many restore points, and returns the ids of the points that it deleted. */
+/**
+ * Runs a follower until it has created this many restore points, and returns the ids of the points that it
+ * deleted.
+ */
 async function follow(points: number, ...flags: string[]): Promise<string[]> {
   const follower = new DataFollowerProcess(sandbox.file('vlog-dr.yaml'), '--restore-points', '1s', ...flags);
   onTestFinished(async () => void (await follower.stop('SIGKILL')));

@@ -10,8 +10,9 @@ import { runCli } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';
 
 /**
- * Runs the commands of the manual as a reader would: every `sh` block of a page, in order, in one shell. A line that ends with
- * `# exits with N` must exit with N, and every other line with 0. Blocks marked `shell` are not run.
+ * Runs the commands of the manual as a reader would: every `sh` block of a page, in order, in one shell. A
+ * line that ends with `# exits with N` must exit with N, and every other line with 0. Blocks marked `shell`
+ * are not run.
  */
 
 const ROOT = new URL('../../..', import.meta.url).pathname;

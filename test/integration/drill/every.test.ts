@@ -22,8 +22,8 @@ const PLAYED_ELSEWHERE = [
   // This playbook copies partitions through a snapshot repository, which drills do not have.
   // `restate/deadMajority.test.ts` runs it.
   'restate-fewer-copies',
-  // This playbook changes nothing and hands over to `cluster-lost`, which has a drill. `playbook/allDisksLost.test.ts`
-  // runs it.
+  // This playbook changes nothing and hands over to `cluster-lost`, which has a drill.
+  // `playbook/allDisksLost.test.ts` runs it.
   'all-disks-lost',
   // `playbook/allDisksLost.test.ts` runs this one too.
   'restore-in-place',

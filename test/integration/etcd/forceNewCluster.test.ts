@@ -67,8 +67,8 @@ describeWith(['etcd', 'etcdctl'], 'two of three etcd members and their data are 
 describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority comes back', () => {
   it('brings the survivor up to date from the loglets, and fences and reports the old majority', async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--metastore', 'etcd');
-    // A majority has the first version, but this member may receive it later. A read through this member blocks until
-    // the version has arrived.
+    // A majority has the first version, but this member may receive it later. A read through this member
+    // blocks until the version has arrived.
     await sandbox.must(0, 'log', 'tail', '1', '--config', await seenThrough('m1'));
     await sandbox.killMember('m1');
     await load('300', '--reconfigure-every', '100');
@@ -98,7 +98,8 @@ describeWith(['etcd', 'etcdctl'], 'the survivor is stale, and the old majority c
       ['m2', true],
       ['m3', true],
     ]);
-    // The chains of the old majority count as evidence, but they must not cause a correct register to be changed.
+    // The chains of the old majority count as evidence, but they must not cause a correct register to be
+    // changed.
     expect(seen.rebuild.logs.map(({ decision }) => decision)).toEqual(['nothing to do']);
     expect(seen.additions.map(({ name }) => name)).toEqual(['m2', 'm3']);
     await sandbox.must(0, 'reconfigure', '1', '--config', await seenThrough('m1'), '--apply', '--yes');
@@ -131,8 +132,8 @@ describeWith(['etcd', 'etcdctl'], 'all members and their data are gone', () => {
     const damaged = sandbox.file('damaged.db');
     const bytes = await readFile(sandbox.file('newer', 'member', 'snap', 'db'));
     await writeFile(damaged, Buffer.concat([bytes, Buffer.alloc(32)]));
-    // The last loglet was on three of the four servers. With only one of them left, only the repository can prove that
-    // it is the last.
+    // The last loglet was on three of the four servers. With only one of them left, only the repository can
+    // prove that it is the last.
     const { logs } = await sandbox.json<{ logs: { segments: { responders: string[] }[] }[] }>(
       ...([0, 'rebuild-metastore', '--into', sandbox.file('elsewhere')] as const),
     );
@@ -178,7 +179,8 @@ describeWith(['etcd', 'etcdctl'], 'force-new-cluster is killed with -9', () => {
     await sandbox.must(0, 'runs', 'resume', runs.at(-1)?.runId ?? '');
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
     await sandbox.must(0, 'sandbox', 'kill', 'm1');
-    // A second disaster: the only member's process is gone, and its remaining data must not block the recovery.
+    // A second disaster: the only member's process is gone, and its remaining data must not block the
+    // recovery.
     expect((await sandbox.run(force, { killAtRecord: 16 })).signal).toBe('SIGKILL');
     await sandbox.must(0, ...force);
     await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');

@@ -83,7 +83,8 @@ describeWith(['etcd', 'etcdctl'], 'an etcd whose first member is a learner that 
       'm2, m3 are unreachable from this machine, and form a majority',
     );
 
-    // Depending on its version, etcd cannot read a learner's data in these ways. The plan must then name one that works.
+    // Depending on its version, etcd cannot read a learner's data in these ways. The plan must then name one
+    // that works.
     await etcd.kill('m1');
     const stopped = await sandbox.json<ForceNewClusterPlan>(
       3,

@@ -24,8 +24,8 @@ describeWith('etcd', 'a compare-and-set whose response is lost', () => {
   });
 
   /**
-   * Returns a client that uses the proxy (`far`) and a direct one (`near`). The register holds the first of three
-   * versions.
+   * Returns a client that uses the proxy (`far`) and a direct one (`near`). The register holds the first of
+   * three versions.
    */
   async function clients(): Promise<{ far: EtcdMetaStore; near: EtcdMetaStore; chains: Chain[] }> {
     prefixes += 1;

@@ -143,7 +143,8 @@ describeWith('etcd', 'an etcd of three members', () => {
     await expect(store.get(LOG)).rejects.toMatchObject(corrupt);
     await expect(move(store, aChain(), extended(aChain()))).rejects.toMatchObject(corrupt);
     await expect(store.proveWritable(LOG)).rejects.toMatchObject(corrupt);
-    // A write that expects an empty register overwrites the corrupt value, and the history then skips that value.
+    // A write that expects an empty register overwrites the corrupt value, and the history then skips that
+    // value.
     expect(await store.compareAndSet(LOG, undefined, extended(aChain()))).toEqual({ outcome: 'installed' });
     expect(await collect(store.history(LOG))).toEqual([aChain(), extended(aChain())]);
   });

@@ -24,7 +24,10 @@ describeWith(['etcd', 'etcdctl'], 'members on hosts that the tool cannot reach',
     await sandbox.down();
   });
 
-  /** Runs the commands printed for one host. In place of `systemctl`, it kills the member that the sandbox started. */
+  /**
+   * Runs the commands printed for one host. In place of `systemctl`, it kills the member that the sandbox
+   * started.
+   */
   async function obey(block: string): Promise<void> {
     const [, host = ''] = /^· On the host of (\S+)/.exec(block) ?? [];
     const saved = /# copy (\S+) from this machine to that host as recovered.db/.exec(block)?.[1];

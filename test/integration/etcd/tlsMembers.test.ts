@@ -41,7 +41,9 @@ describeWith(['etcd', 'etcdctl', 'openssl'], 'members that require client certif
     await rm(dir, { recursive: true, force: true });
   });
 
-  /** Records the member processes, and returns the sandbox's configuration with this etcd as its MetaStore. */
+  /**
+   * Records the member processes, and returns the sandbox's configuration with this etcd as its MetaStore.
+   */
   async function configured(): Promise<string> {
     const config = parse(await sandbox.text('vlog-dr.yaml'));
     const { ca: caFile, cert: certFile, key: keyFile } = tls.files;

@@ -11,7 +11,10 @@ export type Blow =
   | { readonly kind: 'none' }
   | { readonly kind: 'kill'; readonly record: number }
   | { readonly kind: 'strike'; readonly record: number; readonly strike: Strike; readonly at: number }
-  /** The command is paused while a second operator runs it on another machine. The first command then continues. */
+  /**
+   * The command is paused while a second operator runs it on another machine. The first command then
+   * continues.
+   */
   | { readonly kind: 'second operator'; readonly record: number };
 
 const STRIKE_MS = 4_000;
@@ -32,7 +35,10 @@ export class Story {
   }
 }
 
-/** Runs one case and returns whether the command reached the fault. On failure, the error lists the steps so far. */
+/**
+ * Runs one case and returns whether the command reached the fault. On failure, the error lists the steps so
+ * far.
+ */
 export async function play(
   world: World,
   command: Command,
@@ -90,7 +96,8 @@ const STAGED: Readonly<Record<Blow['kind'], Stage>> = {
     story.tell(`${struck ? `held after record ${record}` : 'ended'}: ${strike.name} (${server})`);
     const heal = await strike.strike(world, server);
     running.goOn();
-    // Some commands wait for as long as the fault lasts, so after a timeout the fault is healed while they run.
+    // Some commands wait for as long as the fault lasts, so after a timeout the fault is healed while they
+    // run.
     await Promise.race([running.ended, sleep(STRIKE_MS)]);
     if (strike.appends) await world.tryToAppend(1);
     await heal();
@@ -116,7 +123,10 @@ const STAGED: Readonly<Record<Blow['kind'], Stage>> = {
   },
 };
 
-/** Completes a command that was killed or failed. Cases alternate between resuming the run and starting a new one. */
+/**
+ * Completes a command that was killed or failed. Cases alternate between resuming the run and starting a new
+ * one.
+ */
 async function finish(
   world: World,
   { need, first, turn, story }: { need: Need; first: CliResult; turn: number; story: Story },
@@ -133,7 +143,8 @@ async function finish(
   }
   const again = await world.run(need.args);
   story.tell(`run anew: exit ${again.code} ${brief(again)}`);
-  // Exit code 3 means that the command finished but something else needs attention. The caller checks the result.
+  // Exit code 3 means that the command finished but something else needs attention. The caller checks the
+  // result.
   if (again.code !== 0 && again.code !== 3)
     throw new Error(`the rerun failed: ${again.stdout}${again.stderr}`);
 }
@@ -157,7 +168,9 @@ async function isAsBefore(
   if (frozen === true) throw new Error('the log is frozen: no recovery is under way');
 }
 
-/** Checks that the command exited by itself with 0, 3 or the exit code that the catalogue lists for its error. */
+/**
+ * Checks that the command exited by itself with 0, 3 or the exit code that the catalogue lists for its error.
+ */
 function endsAsItSays({ code, signal, stdout, stderr }: CliResult): void {
   const said = documentOf(stdout);
   const expected = said?.error === undefined ? [0, 3] : [ERROR_CATALOGUE[said.error.code]?.exit];

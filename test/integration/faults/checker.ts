@@ -1,8 +1,9 @@
 import { LOG, type Place, type World } from './world.ts';
 
 /**
- * Checks the invariants of docs/protocol.md §7 from outside, with plain HTTP requests, so that no product code handles
- * the bytes being compared. The expected state comes from the ledger and the last chain that the checker saw.
+ * Checks the invariants of docs/protocol.md §7 from outside, with plain HTTP requests, so that no product
+ * code handles the bytes being compared. The expected state comes from the ledger and the last chain that the
+ * checker saw.
  */
 interface Segment {
   readonly logletId: string;
@@ -68,7 +69,8 @@ export async function registerOf(world: World): Promise<Chain> {
 }
 
 /**
- * §7.6, §7.7: Existing segments keep their order and may only gain an end. The generation and version never decrease.
+ * §7.6, §7.7: Existing segments keep their order and may only gain an end. The generation and version never
+ * decrease.
  */
 function chainGoesOn(before: Chain, after: Chain): string[] {
   const found: string[] = [];

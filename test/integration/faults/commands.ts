@@ -15,7 +15,10 @@ export interface Need {
 
 export interface Command {
   readonly name: string;
-  /** Sets up a situation in which an operator needs the command. `turn` is the number of the case within its world. */
+  /**
+   * Sets up a situation in which an operator needs the command. `turn` is the number of the case within its
+   * world.
+   */
   readonly need: (world: World, turn: number) => Promise<Need>;
 }
 
@@ -181,7 +184,8 @@ const admit: Command = {
 const RETIRED = new WeakMap<World, Set<string>>();
 
 /**
- * Picks the next server to retire. It never picks the first three servers, or one that has the last copy of a segment.
+ * Picks the next server to retire. It never picks the first three servers, or one that has the last copy of a
+ * segment.
  */
 async function nextToRetire(world: World): Promise<string> {
   const gone = RETIRED.get(world) ?? new Set<string>();

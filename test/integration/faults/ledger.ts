@@ -1,6 +1,6 @@
 /**
- * The test's own record of acknowledged entries, kept outside the system under test. A failed append is not recorded:
- * the log may or may not contain it, but the outcome must not change later.
+ * The test's own record of acknowledged entries, kept outside the system under test. A failed append is not
+ * recorded: the log may or may not contain it, but the outcome must not change later.
  */
 export class Ledger {
   readonly #acknowledged = new Map<bigint, string>();

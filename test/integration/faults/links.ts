@@ -3,7 +3,8 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /**
- * The faults of a network link. As on a real network, data that is sent during a partition arrives after it has healed.
+ * The faults of a network link. As on a real network, data that is sent during a partition arrives after it
+ * has healed.
  *
  *   down    existing and new connections are reset
  *   silent  no data passes in either direction

@@ -8,7 +8,10 @@ import { SMALL_DISK, type World } from './world.ts';
 /** A fault that is injected while a command is at one of its steps. */
 export interface Strike {
   readonly name: string;
-  /** Injects the fault and returns a function that heals it. The seed picks `server` from the servers involved. */
+  /**
+   * Injects the fault and returns a function that heals it. The seed picks `server` from the servers
+   * involved.
+   */
   readonly strike: (world: World, server: string) => Promise<() => Promise<unknown>>;
   /** Whether the test also tries to append during the fault. */
   readonly appends?: true;
@@ -74,7 +77,9 @@ async function rot(world: World, server: string): Promise<() => Promise<unknown>
   };
 }
 
-/** Corrupts an entry and returns its position, or `undefined` if the server holds no non-empty ended segment. */
+/**
+ * Corrupts an entry and returns its position, or `undefined` if the server holds no non-empty ended segment.
+ */
 export async function damage(world: World, server: string): Promise<bigint | undefined> {
   // If the MetaStore is lost, use the last chain that was read.
   const chain = await registerOf(world).catch(() => world.lastSeen);

@@ -7,22 +7,23 @@ import { STRIKES } from './strikes.ts';
 import { World } from './world.ts';
 
 /*
- * The protocol's invariants (docs/protocol.md §7) on real LogServers, a real etcd and a real S3 server, while a command
- * of an operator is at one of its steps.
+ * The protocol's invariants (docs/protocol.md §7) on real LogServers, a real etcd and a real S3 server, while
+ * a command of an operator is at one of its steps.
  *
  *   commands   rebuild-metastore, force-new-cluster, seal, reconfigure, fence, repair, admit, retire (commands.ts)
  *   kill -9    of each, after some records of its journal, which the seed picks; then by turns resumed or run anew. Killed at
  *              every call they are in virtual time (test/integration/operations).
  *   strikes    servers killed, hung, cut off both ways and one way, reset, late; the whole network; the MetaStore mute,
- *              one of its members hung; the repository mute or refusing; a full disk; an entry that rots (strikes.ts);
- *              and another operator who does the work while the first one hangs. Each at a record that the seed picks:
- *              a run plays some of them, another run others, FAULTS_ALL=1 all at all records (hours).
+ *              one of its members hung; the repository mute or refusing; a full disk; an entry that rots
+ *              (strikes.ts); and another operator who does the work while the first one hangs. Each at a
+ *              record that the seed picks: a run plays some of them, another run others, FAULTS_ALL=1 all at
+ *              all records (hours).
  *   checked    from outside, by plain requests (checker.ts): every acknowledged entry, the chain before and after, what
- *              must not be served, who must not take appends. And: the command has done what it is for, a plan made now
- *              finds nothing to do, the log takes appends.
+ *              must not be served, who must not take appends. And: the command has done what it is for, a
+ *              plan made now finds nothing to do, the log takes appends.
  *
- * Not here: partitions among the servers themselves, clock jumps, more than one strike at a time, several logs. Those are
- * the simulation's.
+ * Not here: partitions among the servers themselves, clock jumps, more than one strike at a time, several
+ * logs. Those are the simulation's.
  */
 
 /** The seed is fixed unless `FAULTS_SEED` overrides it. Failure messages include it. */
@@ -36,8 +37,8 @@ const HANGS_MS = 1_200_000;
 const KILLS = 3;
 
 /**
- * Defines the fault tests for one command. Each case kills the command or injects a fault at a journal record that the
- * seed picks. The cases share a world, which is replaced after a case fails.
+ * Defines the fault tests for one command. Each case kills the command or injects a fault at a journal record
+ * that the seed picks. The cases share a world, which is replaced after a case fails.
  */
 export function faultsOf(
   command: Command,
@@ -93,8 +94,8 @@ interface Chosen {
 }
 
 /**
- * Picks `count` consecutive faults, starting at an offset that the seed determines. Each fault is injected at one
- * journal record. With `FAULTS_ALL=1`, every fault is injected at every record.
+ * Picks `count` consecutive faults, starting at an offset that the seed determines. Each fault is injected at
+ * one journal record. With `FAULTS_ALL=1`, every fault is injected at every record.
  */
 function chosen(random: SeededRandom, count: number): Chosen[] {
   const all: Chosen[] = STRIKES.map((strike) => ({
@@ -116,7 +117,10 @@ function chosen(random: SeededRandom, count: number): Chosen[] {
   return playsAll ? turned : turned.slice(0, count);
 }
 
-/** Picks the records at which to inject a fault. The last record is excluded because the run has ended by then. */
+/**
+ * Picks the records at which to inject a fault. The last record is excluded because the run has ended by
+ * then.
+ */
 function picked(random: SeededRandom, records: number, count: number): number[] {
   const places = Array.from({ length: records - 1 }, (_, index) => index + 1);
   while (!playsAll && places.length > count) places.splice(random.below(places.length), 1);

@@ -22,8 +22,8 @@ export interface Place {
 }
 
 /**
- * Real LogServers, a three-member etcd and an S3 server. The command under test reaches them through links that can
- * inject network faults. The test itself connects directly.
+ * Real LogServers, a three-member etcd and an S3 server. The command under test reaches them through links
+ * that can inject network faults. The test itself connects directly.
  */
 export class World {
   readonly ledger = new Ledger();
@@ -93,7 +93,10 @@ export class World {
     return this.sandbox.file('tool.yaml');
   }
 
-  /** The configuration of a second operator: direct connections to the same cluster, and a separate state directory. */
+  /**
+   * The configuration of a second operator: direct connections to the same cluster, and a separate state
+   * directory.
+   */
   get elsewhere(): string {
     return this.sandbox.file('elsewhere.yaml');
   }

@@ -66,8 +66,8 @@ async function surviveFull(file: string, data: string, wrap: readonly string[]):
   expect(tail).toBeGreaterThan(2n);
   const again = { logletId, entries: [large(tail)], knownCommitted: tail };
   expect(refusal(await server.client.store(again))).toBe('full');
-  // A small entry of another log may still fit, but the server must keep reporting that it is full. Otherwise new
-  // loglets would be placed here and fail at their next large entry.
+  // A small entry of another log may still fit, but the server must keep reporting that it is full. Otherwise
+  // new loglets would be placed here and fail at their next large entry.
   const payload = Uint8Array.of(1);
   const small = [{ position: 0n, payload, crc: crc32c(payload) }];
   const [other] = others as [LogletId];
@@ -119,7 +119,9 @@ test('warns about low disk space before the disk is full', async ({ skip }) => {
   expect(await (await fetch(`${url}/metrics`)).text()).toContain('vlog_dr_logserver_has_room 0.5');
   const config = join(dir, 'vlog-dr.yaml');
   const servers = `logServers: [{id: s1, url: '${url}', location: local/z1/r1}]`;
-  const cluster = `cluster: {name: full, id: ${CLUSTER}}\nmetaStore: {kind: file, dir: '${join(disk, 'm')}'}\nstateDir: state`;
+  const cluster =
+    `cluster: {name: full, id: ${CLUSTER}}\nmetaStore: {kind: file, dir: ` +
+    `'${join(disk, 'm')}'}\nstateDir: state`;
   await writeFile(config, `${cluster}\n${servers}\n`);
   const client = new HttpLogServer({ serverId: serverId('s1'), url });
   value(await client.admit(GENERATION, (await client.status()).storeId));

@@ -23,7 +23,9 @@ afterAll(async () => {
   await rm(program.dir, { recursive: true, force: true });
 });
 
-/** Runs two writers on one directory, and kills both once they have acknowledged this many versions in total. */
+/**
+ * Runs two writers on one directory, and kills both once they have acknowledged this many versions in total.
+ */
 async function killedAfter(acknowledgements: number): Promise<number[]> {
   const writers = [0, 1].map(() =>
     spawn(process.execPath, [program.file, dir], { stdio: ['ignore', 'pipe', 'inherit'] }),

@@ -97,8 +97,8 @@ describe('the MetaStore server', () => {
     }
     await expect(resets.get(LOG)).rejects.toMatchObject({ failure: 'unavailable' });
     await expect(silent.get(LOG)).rejects.toMatchObject({ failure: 'unavailable' });
-    // The failure is not `corrupt`: there is no evidence that the registers are damaged, so it must not prompt a
-    // rebuild.
+    // The failure is not `corrupt`: there is no evidence that the registers are damaged, so it must not
+    // prompt a rebuild.
     await expect(stranger.get(LOG)).rejects.toMatchObject({ failure: 'unavailable', isTransient: false });
   });
 

@@ -5,8 +5,9 @@ import { Operator } from '../../support/operator.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
 /**
- * Injects failures into real processes, then runs each next command that vlog-dr prints, verbatim, until it prints
- * none. `ADVICE_SEED` sets the first seed, and `ADVICE_STORIES` sets the number of consecutive seeds to run.
+ * Injects failures into real processes, then runs each next command that vlog-dr prints, verbatim, until it
+ * prints none. `ADVICE_SEED` sets the first seed, and `ADVICE_STORIES` sets the number of consecutive seeds
+ * to run.
  */
 const FIRST = Number(process.env.ADVICE_SEED ?? 2000);
 const STORIES = Number(process.env.ADVICE_STORIES ?? 1);

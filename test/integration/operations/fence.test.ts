@@ -17,7 +17,10 @@ async function fencePlan(ops: Cluster) {
   return planFence({ observation: await observe(ops), clusterName: ops.name });
 }
 
-/** Rebuilds the MetaStore while one server is down, then restarts that server, which is unaware of the recovery. */
+/**
+ * Rebuilds the MetaStore while one server is down, then restarts that server, which is unaware of the
+ * recovery.
+ */
 async function recoveredBehindItsBack() {
   const cluster = await TestCluster.start({ nextRules: RULES });
   await cluster.client().append(payloads('a'));

@@ -29,7 +29,10 @@ let places: Readonly<Record<'first' | 'others' | 'spare', ServerId[]>>;
 /** The entry texts that were written to each export file. */
 let files: Map<string, (string | undefined)[]>;
 
-/** Forks the log: two control planes of one generation extend it on disjoint servers. One server has seen both. */
+/**
+ * Forks the log: two control planes of one generation extend it on disjoint servers. One server has seen
+ * both.
+ */
 beforeEach(async () => {
   files = new Map();
   copy = new MemoryMetaStore();
@@ -180,8 +183,8 @@ describe('a second forked log, with one side recorded only in the MetaStore copy
     const chain = await cluster.client({ logId: SECOND }).create({ clusterId: CLUSTER_ID, servers });
     await copy.compareAndSet(SECOND, undefined, chain);
     hidden = [...first, ...spare.slice(0, 3)].sort();
-    // The visible side is created first and checks the spare servers. The only reason to doubt it is therefore that the
-    // first log has forked.
+    // The visible side is created first and checks the spare servers. The only reason to doubt it is
+    // therefore that the first log has forked.
     const seen = [...others, ...spare.slice(3)];
     await extended(cluster.metaStore, first, { on: seen, text: 'seen', log: SECOND });
     await extended(copy, seen, { on: spare.slice(0, 3), text: 'hidden', log: SECOND });

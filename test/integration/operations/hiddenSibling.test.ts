@@ -34,7 +34,10 @@ async function moveTo(names: string, metaStore = cluster.metaStore): Promise<voi
   await client.append(payloads(`on ${names}`));
 }
 
-/** Moves the log to s4, s5 and s6 while s1 and s2 are down. Returns a copy of the MetaStore from before the move. */
+/**
+ * Moves the log to s4, s5 and s6 while s1 and s2 are down. Returns a copy of the MetaStore from before the
+ * move.
+ */
 async function moveUnseen(): Promise<MemoryMetaStore> {
   const copy = new MemoryMetaStore();
   await copy.compareAndSet(LOG, undefined, (await cluster.metaStore.get(LOG)) as Chain);

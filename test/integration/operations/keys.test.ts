@@ -120,7 +120,8 @@ test('encrypts backups for the configured recipients, and recovers from them wit
   await sandbox.must(0, 'restore-point', 'create');
   expect(await sandbox.json(0, 'backups', 'verify', '--data')).toMatchObject({ ok: true });
 
-  // The standard age library can decrypt the snapshot. It contains the document, followed by a signature line.
+  // The standard age library can decrypt the snapshot. It contains the document, followed by a signature
+  // line.
   const dir = await snapshotsDir();
   const newest = (await readdir(dir)).filter((name) => !name.startsWith('0000000000000999')).sort();
   const age = new Decrypter();

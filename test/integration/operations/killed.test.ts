@@ -10,9 +10,9 @@ import { killedEverywhere, type Story } from '../../support/journals.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 /*
- * Recoveries killed at each of their calls in turn, and resumed: in virtual time, where thousands of kills take a second.
- * Seal, reconfigure, repair and retire have the same test beside their others; test/integration/faults kills real processes
- * at a few records.
+ * Recoveries killed at each of their calls in turn, and resumed: in virtual time, where thousands of kills
+ * take a second. Seal, reconfigure, repair and retire have the same test beside their others;
+ * test/integration/faults kills real processes at a few records.
  */
 
 /** Six entries in three segments; a member of the last loglet is dead, and the MetaStore is lost. */

@@ -51,7 +51,10 @@ async function withoutLast(world: World = {}): Promise<TestCluster> {
   return cluster;
 }
 
-/** Like `withoutLast`, but each new loglet has two copies: the earlier one on s4 and s5, the last one on s1 and s2. */
+/**
+ * Like `withoutLast`, but each new loglet has two copies: the earlier one on s4 and s5, the last one on s1
+ * and s2.
+ */
 async function withTwoCopies(): Promise<TestCluster> {
   const rules = [{ durability: { kind: 'all' }, minNodesetSize: 2, minZones: 0 }] as const;
   const cluster = await TestCluster.start({ nextRules: rules });
@@ -387,7 +390,8 @@ describe('retire', () => {
           end: async (cluster) => {
             const { retired, storeId } = await cluster.server('s5').status();
             const chain = await cluster.metaStore.get(LOG);
-            // Check this before the append: the retirement only counts once the loglet that records it is activated.
+            // Check this before the append: the retirement only counts once the loglet that records it is
+            // activated.
             const active = await activeOn(cluster);
             const appended = await cluster.client().append(payloads('c'));
             return [retired, chain?.retired.includes(storeId), chain?.segments.length, active, appended];

@@ -240,8 +240,8 @@ describe('two recoveries that are unaware of each other', () => {
     await applied(ops, greater, { into });
     await expect(applied(ops, lesser, { into: other })).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
     expect(await other.get(LOG)).toBeUndefined();
-    // If the recovery with the lower id had checked its plan before the other one finished, the fence would still
-    // reject it.
+    // If the recovery with the lower id had checked its plan before the other one finished, the fence would
+    // still reject it.
     await expect(raiseFence(ops, lesser)).rejects.toMatchObject({ code: 'E_STALE_GENERATION' });
   });
 });

@@ -17,8 +17,8 @@ import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
 /**
- * Builds a log in which one member of segment 0 has only the first entry and was down when the segment was sealed. That
- * member is running again, and segment 1 is open.
+ * Builds a log in which one member of segment 0 has only the first entry and was down when the segment was
+ * sealed. That member is running again, and segment 1 is open.
  */
 async function lagging(...entries: string[]) {
   const cluster = await TestCluster.start({ servers: 4 });
@@ -29,7 +29,8 @@ async function lagging(...entries: string[]) {
   if (away === undefined) throw new Error('no member');
   const [segment] = (await register(cluster)).segments;
   if (segment === undefined) throw new Error('no segment');
-  // Remove the member's last entries, as if the last write had never reached it and only the others had acknowledged.
+  // Remove the member's last entries, as if the last write had never reached it and only the others had
+  // acknowledged.
   truncate(away, segment.logletId, 1n);
   away.kill();
   await client.reconfigure();
@@ -140,8 +141,8 @@ describe('a copy that lacks the end of a segment', () => {
     const { cluster } = await lagging();
     const chain = await register(cluster);
     const last = chain.segments.at(-1);
-    // The last loglet is installed but not active on any server, so a recovery could still drop it and move the end of
-    // segment 0.
+    // The last loglet is installed but not active on any server, so a recovery could still drop it and move
+    // the end of segment 0.
     for (const server of cluster.servers.values())
       for (const [id, { activatedAt, close: _, ...record }] of server.disk.loglets)
         server.disk.loglets.set(
@@ -314,8 +315,8 @@ it('a repair reports a contradiction instead of overwriting a copy that differs'
 });
 
 /**
- * Writes a wrong entry at position 1. The server is stopped meanwhile, because a running process does not reread state
- * that it has already loaded from its disk.
+ * Writes a wrong entry at position 1. The server is stopped meanwhile, because a running process does not
+ * reread state that it has already loaded from its disk.
  */
 function forge(server: MemoryLogServer, logletId: Parameters<MemoryLogServer['disk']['damage']>[0]): void {
   server.kill();

@@ -23,8 +23,8 @@ async function sealPlan(ops: Cluster, consent: Partial<SealConsent> = {}, id?: s
 }
 
 /**
- * Builds a log with `majority` durability whose last nodeset has lost a majority. One of the lost members lacks the
- * last entry.
+ * Builds a log with `majority` durability whose last nodeset has lost a majority. One of the lost members
+ * lacks the last entry.
  */
 async function beyondQuorum(world: World = {}): Promise<TestCluster> {
   const cluster = await TestCluster.start({ durability: { kind: 'majority' }, ...world });

@@ -45,8 +45,8 @@ async function segmentOf(cluster: TestCluster, index: number) {
 }
 
 /**
- * Copies the entry at `from` to position `to`. The result is a wrong payload with a valid checksum, as a bug or
- * tampering would leave it.
+ * Copies the entry at `from` to position `to`. The result is a wrong payload with a valid checksum, as a bug
+ * or tampering would leave it.
  */
 function forge(
   server: MemoryLogServer,
@@ -112,7 +112,8 @@ describe('a copy', () => {
     expect(first.problems.filter((one) => one.weighs === 'loss')).toMatchObject([
       { kind: 'lost', positions: [{ from: 5n, to: 6n }] },
     ]);
-    // The stores have now recorded the damage. Their states report it, and the read pass must not report it again.
+    // The stores have now recorded the damage. Their states report it, and the read pass must not report it
+    // again.
     const second = await verified(cluster);
     expect(second.problems.filter((one) => one.weighs === 'loss')).toMatchObject([{ code: 'SEGMENT_LOST' }]);
   });

@@ -19,7 +19,9 @@ async function replaceAllDisks(sandbox: CliSandbox): Promise<void> {
   await sandbox.must(0, 'sandbox', 'lose-metastore');
 }
 
-/** Replaces the configuration with the one in the repository, as on a machine that has never seen the cluster. */
+/**
+ * Replaces the configuration with the one in the repository, as on a machine that has never seen the cluster.
+ */
 async function moveToNewMachine(sandbox: CliSandbox, ...flags: string[]): Promise<void> {
   const { stateDir } = parse(await sandbox.text('vlog-dr.yaml'));
   for (const path of ['vlog-dr.yaml', stateDir])

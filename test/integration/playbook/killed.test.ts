@@ -9,15 +9,15 @@ let sandbox: CliSandbox;
 afterEach(() => sandbox.down());
 
 /**
- * Every playbook has a drill that runs it to completion. By default only the most dissimilar playbooks are also killed
- * here. Set FAULTS_ALL=1 to kill all of them.
+ * Every playbook has a drill that runs it to completion. By default only the most dissimilar playbooks are
+ * also killed here. Set FAULTS_ALL=1 to kill all of them.
  */
 const playsAll = process.env.FAULTS_ALL === '1';
 
 /**
- * One run is killed repeatedly with SIGKILL, either after a few steps or after a few journal records. The records may
- * be the run's own or those of a command that it is applying. If a process made no progress, the next one may write
- * more records before it is killed.
+ * One run is killed repeatedly with SIGKILL, either after a few steps or after a few journal records. The
+ * records may be the run's own or those of a command that it is applying. If a process made no progress, the
+ * next one may write more records before it is killed.
  */
 describe.each(
   CASES.filter((one) => (one.always || playsAll) && (one.needs === undefined || needs(one.needs))),
@@ -52,8 +52,8 @@ describe.each(
       ...around,
     });
     const byHand = [...(one.byHand ?? [])];
-    // Look up the run id now. A run that is killed at its very end is no longer listed as open, but can still be
-    // resumed.
+    // Look up the run id now. A run that is killed at its very end is no longer listed as open, but can still
+    // be resumed.
     const runId = await openRun();
     let kills = 0;
     const random = new SeededRandom(one.playbook.length);
@@ -76,7 +76,8 @@ describe.each(
     expect(kills).toBeGreaterThan(0);
     expect(result.steps.map(({ outcome }) => outcome)).not.toContain('not reached');
     expect(await findings()).toEqual(one.left ?? []);
-    // No acknowledged entry is missing, even if a loss had to be accepted, because the survivor had every entry.
+    // No acknowledged entry is missing, even if a loss had to be accepted, because the survivor had every
+    // entry.
     if (!one.isLoss) await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
     const { runs } = await sandbox.hereJson<{ runs: { state: string }[] }>(0, 'runs', 'list');
     expect(runs.map(({ state }) => state).filter((state) => state !== 'done')).toEqual([]);

@@ -2,8 +2,8 @@ import { rename, writeFile } from 'node:fs/promises';
 import type { CliSandbox } from '../../support/cli.ts';
 
 /**
- * Either a command line, in which each `LAST` stands for a member of the last loglet, or a function if no single
- * command can perform the action.
+ * Either a command line, in which each `LAST` stands for a member of the last loglet, or a function if no
+ * single command can perform the action.
  */
 type Making = readonly string[] | ((sandbox: CliSandbox, last: readonly string[]) => Promise<unknown>);
 
@@ -16,13 +16,15 @@ export interface KilledCase {
   /** The steps that cause the disaster, after entries have been loaded. */
   readonly disaster: readonly Making[];
   readonly answers?: Readonly<Record<string, string | readonly string[]>>;
-  /** The operator's manual actions, in order. One is performed each time the playbook stops to wait for it. */
+  /**
+   * The operator's manual actions, in order. One is performed each time the playbook stops to wait for it.
+   */
   readonly byHand?: readonly Making[];
   /** The codes of the findings that remain at the end. */
   readonly left?: readonly string[];
   /**
-   * Kill the run only between steps. The other cases also kill it inside the commands that it applies, and every
-   * command has its own kill test.
+   * Kill the run only between steps. The other cases also kill it inside the commands that it applies, and
+   * every command has its own kill test.
    */
   readonly between?: true;
   /** The only copies of acknowledged entries are destroyed. */
@@ -161,8 +163,8 @@ async function notGivingPositions(sandbox: CliSandbox): Promise<readonly string[
 }
 
 /**
- * Returns the servers of the wrong side of the partition: one member of the last loglet, and one server outside its
- * nodeset.
+ * Returns the servers of the wrong side of the partition: one member of the last loglet, and one server
+ * outside its nodeset.
  */
 function wrongSide(last: readonly string[]): readonly [string, string] {
   const spare = ['s1', 's2', 's3', 's4', 's5', 's6', 's7'].find((id) => !last.includes(id)) ?? '';

@@ -65,7 +65,8 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     expect(await terminal.shows(/^exit \d+$/m)).toContain('exit 0');
     expect(await terminal.text()).toContain('The cluster is healthy again.');
     expect(wide(await terminal.text())).toEqual([]);
-    // The playbook tells the user the next step, so the commands that it runs must not print their own `Next:` lines.
+    // The playbook tells the user the next step, so the commands that it runs must not print their own
+    // `Next:` lines.
     expect(await terminal.text()).not.toContain('Next:');
     await sandbox.must(0, 'verify', '--acked', sandbox.file('acked.jsonl'));
   });
@@ -196,8 +197,8 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
 });
 
 /**
- * Returns the lines that the terminal had to wrap. Commands are exempt: they are printed on one line so that they can
- * be copied.
+ * Returns the lines that the terminal had to wrap. Commands are exempt: they are printed on one line so that
+ * they can be copied.
  */
 function wide(text: string): string[] {
   return text.split('\n').filter((line) => line.length > 80 && !/^\s*\$ |`vlog-dr [^`]+`/.test(line));

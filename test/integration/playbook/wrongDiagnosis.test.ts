@@ -15,8 +15,9 @@ interface Disaster {
   /** Playbooks for planned work that are allowed to run in this state. */
   readonly planned?: readonly string[];
   /**
-   * Limits the wrong playbooks to try, for cases in which each observation takes seconds. By default, all native
-   * playbooks are candidates. If the cluster is healthy, the playbooks of other drivers are candidates too.
+   * Limits the wrong playbooks to try, for cases in which each observation takes seconds. By default, all
+   * native playbooks are candidates. If the cluster is healthy, the playbooks of other drivers are candidates
+   * too.
    */
   readonly tempting?: readonly string[];
 }
@@ -36,8 +37,8 @@ async function lastNodeset(sandbox: CliSandbox): Promise<readonly string[]> {
 }
 
 /**
- * Checks that wrong playbooks are refused and change nothing. The disasters of `story` happen in order on one sandbox,
- * each after the previous one is repaired.
+ * Checks that wrong playbooks are refused and change nothing. The disasters of `story` happen in order on one
+ * sandbox, each after the previous one is repaired.
  */
 function refusesTheWrongOnes(flags: readonly string[], story: readonly Disaster[]): void {
   let sandbox: CliSandbox;

@@ -79,8 +79,8 @@ describe('a rebuild with evidence in addition to the loglets', () => {
     const without = await plan(3, '--no-backup');
     expect(without.logs[0].segments.map((one) => one.state)).toContain('lost');
     const dir = ['--from-data-dir', sandbox.file('data', 's1')];
-    // A data directory can be read, but not fenced or sealed. The unreachable servers could still host a loglet, so a
-    // separate consent is needed.
+    // A data directory can be read, but not fenced or sealed. The unreachable servers could still host a
+    // loglet, so a separate consent is needed.
     const withIt = await plan(3, '--no-backup', ...dir);
     expect(withIt.servers.find((server) => server.id === 's1')?.state).toBe('offline copy');
     expect(withIt.logs[0]).toMatchObject({ verdict: 'proven', needs: ['--old-metastore-destroyed'] });

@@ -44,8 +44,8 @@ describe('a reconfiguration', () => {
       Promise.all([1, 2, 3].map(() => sandbox.run(['reconfigure', '1', '--apply', '--yes', '--json'])));
     const ends = await race();
     expect(ends.some((end) => end.code === 0)).toBe(true);
-    // A process that loses the race reports that another one has reconfigured the log since the plan, or is doing so
-    // now.
+    // A process that loses the race reports that another one has reconfigured the log since the plan, or is
+    // doing so now.
     for (const { code, stdout } of ends) expect([0, 4, 6], stdout).toContain(code);
     await load.acknowledged(load.count + 20);
     expect(await load.stop()).toMatchObject({ failed: 0, unknown: 0 });

@@ -124,7 +124,8 @@ describe('when the MetaStore and all backups are lost', () => {
       (await sandbox.run(['log', 'read', '1', '--from', from, '--to', to])).code;
     expect(await read('0', '100')).toBe(0);
     expect(await read('200', '300')).toBe(0);
-    // Unreachable servers may still return with the entries. Once they return with new disks, the entries are lost.
+    // Unreachable servers may still return with the entries. Once they return with new disks, the entries are
+    // lost.
     expect(await read('100', '200')).toBe(5);
     await sandbox.must(0, 'sandbox', 'start', 's4', 's5', 's6');
     expect(await read('100', '200')).toBe(4);

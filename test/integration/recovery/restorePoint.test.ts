@@ -22,8 +22,8 @@ async function up(...flags: string[]): Promise<CliSandbox> {
 }
 
 /**
- * Clients that read the tail of one log and append the position they saw to another, which creates causal dependencies
- * between the logs.
+ * Clients that read the tail of one log and append the position they saw to another, which creates causal
+ * dependencies between the logs.
  */
 class Gossip {
   /** A lower bound on the tail of each log. */

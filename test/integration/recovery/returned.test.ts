@@ -51,7 +51,8 @@ describe('after a recovery', () => {
 
     const refusal = JSON.parse(await asBefore(4, ['reconfigure', '1', '--apply', '--yes'])) as Failure;
     expect(refusal.error.code, refusal.error.message).toBe('E_STALE_GENERATION');
-    // An append through the old MetaStore cannot be acknowledged, because the last loglet in its chain is sealed.
+    // An append through the old MetaStore cannot be acknowledged, because the last loglet in its chain is
+    // sealed.
     const refused = await runMain(['log', 'append', '1', '--config', sandbox.file('old.yaml'), '--json'], {
       stdin: 'fork\n',
     });

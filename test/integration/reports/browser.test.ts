@@ -7,8 +7,8 @@ import { CliSandbox } from '../../support/cli.ts';
 import { describeWith, requireProgram } from '../../support/programs.ts';
 
 /**
- * Long user-chosen names: one with many places for a line break, one with none, and a command that contains such a
- * name.
+ * Long user-chosen names: one with many places for a line break, one with none, and a command that contains
+ * such a name.
  */
 const LONG = [
   'orders_eu-west-1_production-cluster-with-a-name-that-someone-chose-0123456789abc',

@@ -21,8 +21,8 @@ class Stored {
   sample = new SampleArchive();
 
   /**
-   * The history has a base at 15, chunks of twenty records up to 41, the checkpoints 1 and 2, and batches of ten records
-   * up to 71.
+   * The history has a base at 15, chunks of twenty records up to 41, the checkpoints 1 and 2, and batches of
+   * ten records up to 71.
    */
   async create(protection: Protection): Promise<void> {
     this.dir = await mkdtemp(join(tmpdir(), 'vlog-dr-archive-'));
@@ -63,7 +63,9 @@ class Stored {
     return (await this.listFiles()).find((file) => file.includes(key)) ?? '';
   }
 
-  /** Damages or removes the newest object whose key contains `part` until the test ends, and returns its key. */
+  /**
+   * Damages or removes the newest object whose key contains `part` until the test ends, and returns its key.
+   */
   async spoil(part: string, state: 'damaged' | 'missing'): Promise<string> {
     const key = (await keysWith(this.sample.repository, part)).at(-1) ?? '';
     const [file, saved] = [await this.findFile(key), join(this.dir, sha256(key))];

@@ -48,8 +48,8 @@ describeWith('s3', 'a repository in a real S3 server', () => {
     url: `s3://${await s3.newBucket()}`,
   }));
 
-  // In a versioned bucket, Ceph 20 checks the condition and writes in two separate steps, so 20 concurrent writers all
-  // win.
+  // In a versioned bucket, Ceph 20 checks the condition and writes in two separate steps, so 20 concurrent
+  // writers all win.
   test.each([false, true])(
     'the probe correctly reports whether create-if-absent is atomic (object lock: %s)',
     async (objectLock) => {
@@ -167,7 +167,8 @@ describe('an S3 server that misbehaves', () => {
   };
 
   /**
-   * Serves objects from memory. `lose` decides whether the response to a put is dropped after the put was processed.
+   * Serves objects from memory. `lose` decides whether the response to a put is dropped after the put was
+   * processed.
    */
   const losing = (objects: Map<string, Buffer>, lose: () => boolean): RequestListener => {
     return async (request, response) => {

@@ -20,8 +20,8 @@ import { collect, fixedParts } from '../../support/snapshots.ts';
 
 const DAY = 86_400_000;
 
-// A real lock cannot be waited out. Objects that were written with a period of 1 day therefore stand for old objects
-// whose locks are about to end, and new backups are written with a period of 30 days.
+// A real lock cannot be waited out. Objects that were written with a period of 1 day therefore stand for old
+// objects whose locks are about to end, and new backups are written with a period of 30 days.
 describeWith('s3', 'the locks of objects that a new backup reuses', () => {
   let s3: S3;
   let client: S3Client;

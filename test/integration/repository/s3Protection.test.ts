@@ -70,7 +70,10 @@ describeWith('s3', 'object protection in a real S3 server', () => {
     await repository.close();
   });
 
-  /** A locked repository with the objects `a`, `b` and `c`, of which another client deleted `a` and overwrote `b`. */
+  /**
+   * A locked repository with the objects `a`, `b` and `c`, of which another client deleted `a` and overwrote
+   * `b`.
+   */
   async function damagedRepository() {
     const Bucket = await s3.newBucket({ objectLock: true });
     const repository = await openS3Repository(`s3://${Bucket}/p`, { ...options, retention });
@@ -95,7 +98,8 @@ describeWith('s3', 'object protection in a real S3 server', () => {
   test('a locked object can be deleted only after its retention period', async () => {
     const repository = await damagedRepository();
     await expect(repository.delete('c')).rejects.toMatchObject({ failure: 'denied' });
-    // An object without a lock, read with a retention of zero days, stands for one whose retention period has ended.
+    // An object without a lock, read with a retention of zero days, stands for one whose retention period has
+    // ended.
     const plain = await openS3Repository(repository.url, options);
     await plain.putIfAbsent('old', bytes('old'));
     await plain.close();
@@ -119,8 +123,8 @@ describeWith('s3', 'object protection in a real S3 server', () => {
 
   test('the probe still reports a working create-if-absent when the network loses responses', async () => {
     const proxy = await FaultProxy.start(s3.endpoint, 3);
-    // Drop the responses to the first write and to the winner of a race. The SDK retries both, and each retry conflicts
-    // with its own first attempt.
+    // Drop the responses to the first write and to the winner of a race. The SDK retries both, and each retry
+    // conflicts with its own first attempt.
     proxy.lostWrites = [1, 4];
     const bucket = await s3.newBucket();
     const repository = await openS3Repository(`s3://${bucket}`, { ...options, endpoint: proxy.endpoint });

@@ -47,8 +47,8 @@ test('seal and reconfigure are refused while the metadata store is down, and cal
 });
 
 test('one plan recovers all logs and partitions after two of three nodes are lost with their disks', async () => {
-  // Make the survivor miss records in a segment other than the first. A new node stops at that gap, and Restate's own
-  // trim never reaches it.
+  // Make the survivor miss records in a segment other than the first. A new node stops at that gap, and
+  // Restate's own trim never reaches it.
   await sandbox.reconfigureAll();
   await sandbox.cli.must(0, 'sandbox', 'kill', 'n1');
   const load = sandbox.startLoad();
@@ -77,7 +77,8 @@ test('one plan recovers all logs and partitions after two of three nodes are los
   const given = asked.needs.flatMap((flag) => flag.split(' '));
   const done = await sandbox.cli.json<Plan>(3, ...without, ...given, '--apply', '--yes');
   expect(done.results?.map(({ writable, detail }) => detail ?? writable)).toEqual(LOGS.map(() => true));
-  // A partition that only the lost nodes held is replayed from its log, up to the position that the plan states.
+  // A partition that only the lost nodes held is replayed from its log, up to the position that the plan
+  // states.
   const losses = sandbox.logIds.flatMap((partition) => {
     const from = BigInt(done.logs[partition]?.loss.lost[0]?.from ?? 0);
     const isStated = !kept.has(partition) && from < (tails[partition]?.lsn ?? 0n);
@@ -88,8 +89,8 @@ test('one plan recovers all logs and partitions after two of three nodes are los
 });
 
 /**
- * Replaces the lost nodes with the help of the playbook, then checks that the cluster also survives the loss of the
- * original survivor.
+ * Replaces the lost nodes with the help of the playbook, then checks that the cluster also survives the loss
+ * of the original survivor.
  */
 async function backToTwoCopies(dead: readonly string[]): Promise<void> {
   const tooFew = await sandbox.cli.must(3, 'repair');
@@ -110,7 +111,8 @@ async function backToTwoCopies(dead: readonly string[]): Promise<void> {
     '--yes',
     '--no-input',
   );
-  // Collect the output of the nodes, because nothing else can explain why a partition still has only one copy.
+  // Collect the output of the nodes, because nothing else can explain why a partition still has only one
+  // copy.
   const why = [
     led.stdout,
     led.stderr,

@@ -4,9 +4,9 @@ import { keepSnapshotsInS3 } from '../../support/restate/partitionSnapshots.ts';
 import { RestateSandbox } from '../../support/restate.ts';
 
 /**
- * `DISASTERS=10 SEED=3 METASTORE=etcd npm run restate:disasters` runs ten disasters in a row. A seed reproduces the
- * disasters, but not their timing. The nodes use Restate's default timeouts. `KEEP=1` leaves the cluster running after
- * a failure.
+ * `DISASTERS=10 SEED=3 METASTORE=etcd npm run restate:disasters` runs ten disasters in a row. A seed
+ * reproduces the disasters, but not their timing. The nodes use Restate's default timeouts. `KEEP=1` leaves
+ * the cluster running after a failure.
  */
 const { DISASTERS = '4', SEED = '1', METASTORE = 'builtin', KEEP } = process.env;
 
@@ -75,8 +75,8 @@ test(`the bank passes its check after each of ${DISASTERS} random disasters on o
   const hasSnapshots = needs('s3');
   if (hasSnapshots) await keepSnapshotsInS3();
   const strikes = Object.entries(STRIKES).filter(
-    // Replacing a node needs partition snapshots, from which the new node starts. Without them, losing the next node
-    // would destroy the second copy of old records.
+    // Replacing a node needs partition snapshots, from which the new node starts. Without them, losing the
+    // next node would destroy the second copy of old records.
     ([name, { on = METASTORE }]) => on === METASTORE && (hasSnapshots || !name.startsWith('a node')),
   );
   sandbox = await RestateSandbox.up(METASTORE as 'builtin' | 'etcd', '--repo', 'file:///REPO');

@@ -29,7 +29,8 @@ describe('the playbook recovers the cluster unattended, and the bank passes its 
       expect([drill.ok, ran.code]).toEqual([true, 0]);
       expect(drill.ackedEntries).toBeGreaterThan(0);
       expect(drill.rtoMs).not.toBeNull();
-      // A drill that accepts a loss must have reported the possible loss beforehand, even if nothing was actually lost.
+      // A drill that accepts a loss must have reported the possible loss beforehand, even if nothing was
+      // actually lost.
       if (truth.loss === 'as stated') expect(drill.statedLoss).not.toEqual([]);
       else expect(drill.lostEntries).toBeLessThanOrEqual(drill.killedInvocations);
     });

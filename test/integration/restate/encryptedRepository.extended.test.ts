@@ -23,7 +23,9 @@ afterEach(async () => {
   vi.unstubAllEnvs();
 });
 
-/** Enables signing and encryption. Returns the raw contents of the repository and of the snapshot destination. */
+/**
+ * Enables signing and encryption. Returns the raw contents of the repository and of the snapshot destination.
+ */
 async function protectRepository({ cli }: RestateSandbox): Promise<[Repository, Repository]> {
   const { key, file } = JSON.parse((await cli.must(0, 'keys', 'create', '--json')).stdout);
   const { identity, recipient } = await newIdentity();
@@ -37,7 +39,10 @@ async function protectRepository({ cli }: RestateSandbox): Promise<[Repository, 
   return [await openBackend(config.repository), await openBackend(config.partitionSnapshots)];
 }
 
-/** Makes one partition's snapshot contain a file of several chunks: a delayed send keeps its argument in the state. */
+/**
+ * Makes one partition's snapshot contain a file of several chunks: a delayed send keeps its argument in the
+ * state.
+ */
 async function sendLargeArgument({ state }: RestateSandbox): Promise<string> {
   const url = `http://127.0.0.1:${state.restate?.nodes[0]?.ingressPort}/teller/transfer/send?delay=1000h`;
   const headers = { 'content-type': 'application/json' };

@@ -18,7 +18,9 @@ interface Plan {
   };
 }
 
-/** The long timeout keeps a slow node from counting as unreachable, which would make the plan need consents. */
+/**
+ * The long timeout keeps a slow node from counting as unreachable, which would make the plan need consents.
+ */
 const FORCE = ['force-new-cluster', '--request-timeout', '20000', '--apply', '--yes'] as const;
 
 async function expectThreeMembers(): Promise<void> {
@@ -26,7 +28,9 @@ async function expectThreeMembers(): Promise<void> {
   expect([health, members.length]).toEqual(['ok', 3]);
 }
 
-/** The surviving member is down while the chains change, so its data is older than the caches of the nodes. */
+/**
+ * The surviving member is down while the chains change, so its data is older than the caches of the nodes.
+ */
 test('force-new-cluster rebuilds three members from a stale survivor and newer caches, and no call fails', async () => {
   const load = sandbox.startLoad();
   await sandbox.until(load, 30);

@@ -12,7 +12,10 @@ import type { RestateSandbox } from '../../support/restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const RECONFIGURATIONS = 20;
-/** A version that lasts this long must be backed up. The follower polls every second and needs some time to read. */
+/**
+ * A version that lasts this long must be backed up. The follower polls every second and needs some time to
+ * read.
+ */
 const STAYED_MS = 2_500;
 
 let sandbox: RestateSandbox;
@@ -69,7 +72,8 @@ class Follower {
       begin = resolve;
     });
     createInterface(this.#child.stdout).on('line', (line) => {
-      // The published schema also covers the `set` events that are printed for programs written against dda11f9d.
+      // The published schema also covers the `set` events that are printed for programs written against
+      // dda11f9d.
       const event = RESULT_SCHEMAS['backup-follow'].parse(JSON.parse(line)) as FollowEvent;
       if (event.event === 'alarm') this.failures.push(event.message);
       this.#events.push(event);
@@ -111,7 +115,8 @@ class Truth {
   }
 
   /**
-   * Waits until one more version of the chains has stayed current for so long that the follower must have backed it up.
+   * Waits until one more version of the chains has stayed current for so long that the follower must have
+   * backed it up.
    */
   async chainsStay(): Promise<void> {
     const count = () => this.stayed().filter((one) => one.startsWith('bifrost_config')).length;

@@ -18,9 +18,9 @@ interface Plan {
 /**
  * Creates several segments with payments, and one empty segment.
  *
- * No payment is in flight during a seal. If the test and Restate sealed at the same time, the losing seal would
- * complete an in-flight record beyond the end of the segment. There would then be no evidence that this seal had lost
- * the race.
+ * No payment is in flight during a seal. If the test and Restate sealed at the same time, the losing seal
+ * would complete an in-flight record beyond the end of the segment. There would then be no evidence that this
+ * seal had lost the race.
  */
 async function fill(cluster: RestateSandbox): Promise<Chains> {
   for (let turn = 0; turn < 3; turn += 1) {
@@ -30,7 +30,8 @@ async function fill(cluster: RestateSandbox): Promise<Chains> {
   }
   await cluster.until(cluster.startLoad(), 30);
   await cluster.applied();
-  // Nothing is written between these two reconfigurations, so the empty segment has the same base as its successor.
+  // Nothing is written between these two reconfigurations, so the empty segment has the same base as its
+  // successor.
   for (const logId of [0, 0]) await cluster.reconfigure(logId);
   // Trim the first segment of log 1, and part of the second.
   await cluster.restart();
@@ -40,8 +41,8 @@ async function fill(cluster: RestateSandbox): Promise<Chains> {
 }
 
 const REBUILD = ['rebuild-metastore', '--from-loglets', '--apply', '--yes'] as const;
-// Restarted log-servers know of no final tail for the sealed loglets that they hold. The ends are therefore unproven,
-// and include every record that may have been acknowledged.
+// Restarted log-servers know of no final tail for the sealed loglets that they hold. The ends are therefore
+// unproven, and include every record that may have been acknowledged.
 const ACCEPT = ['0', '1', '2', 'cluster'].flatMap((what) => ['--accept-unproven', what]);
 
 describe('when the metadata is lost, all nodes have restarted, and there is no cache or backup', () => {
@@ -49,7 +50,8 @@ describe('when the metadata is lost, all nodes have restarted, and there is no c
     sandbox = await RestateSandbox.up('builtin');
     const truth = await fill(sandbox);
     await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
-    // No consent can replace `--replication`, so the plan asks for none and suggests no command that would be refused.
+    // No consent can replace `--replication`, so the plan asks for none and suggests no command that would be
+    // refused.
     const unsure = await sandbox.cli.run(['rebuild-metastore', '--from-loglets']);
     expect(unsure.stdout).toContain('Give `--replication`');
     expect(unsure.stdout).not.toContain('Next:');

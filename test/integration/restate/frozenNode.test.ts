@@ -26,7 +26,8 @@ test('writes and reconfigurations avoid a frozen node, at any position in the ad
 
 test('the logs continue on two nodes when a dead node is given up without a replacement', async () => {
   await sandbox.settled();
-  // Choose a node that leads no partition, because Restate creates a new segment by itself when a leader moves.
+  // Choose a node that leads no partition, because Restate creates a new segment by itself when a leader
+  // moves.
   const lost = await sandbox.followerOnly();
   await sandbox.cli.must(0, 'sandbox', 'kill', lost);
   await eventually(`a write without ${lost}`, () => isDone(sandbox.cluster.registers.proveWritable()));

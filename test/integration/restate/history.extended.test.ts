@@ -9,7 +9,10 @@ const PAGE = await readFile(new URL('../../../docs/operations/restate-history.md
 /** The values in the page's worked example. */
 const EXAMPLE = { key: 'alice', from: '2026-03-01T14:00:00Z', moment: '2026-03-01T14:05:02.117Z' };
 
-/** Returns the page's command that begins with these words, with the values of this run in place of the example's. */
+/**
+ * Returns the page's command that begins with these words, with the values of this run in place of the
+ * example's.
+ */
 function fromPage(start: string, values: Partial<typeof EXAMPLE>): string[] {
   const line = PAGE.split('\n').find((one) => one.startsWith(`$ vlog-dr ${start}`));
   if (line === undefined) throw new Error(`the page has no command ${start}`);

@@ -8,7 +8,9 @@ import { ownTmpdir } from '../../support/cli.ts';
 import { AFTER_ONE_STEP, type Carts, post, SECRET, Shop } from '../../support/restate/shop.ts';
 import { eventually } from '../../support/restate.ts';
 
-/** A bad release empties some carts, and an operator clears others by mistake. The tests build on each other. */
+/**
+ * A bad release empties some carts, and an operator clears others by mistake. The tests build on each other.
+ */
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const ODD = ["o'b\\'r\"ien\\", "x' OR '1'='1", 'a/b %2F', 'line\nbreak\u001b[31m', '日本語🛒', '=1+1'];

@@ -24,7 +24,10 @@ import { eventually } from '../../support/restate.ts';
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
 const SERVICE = new URL('../../../dist/bundle/restateService.js', import.meta.url).pathname;
 const CHART = new URL('../../../docs/operations/chart', import.meta.url).pathname;
-/** The survivor may seal a log at any moment, which leaves the end of a segment unproven. The counters check the result. */
+/**
+ * The survivor may seal a log at any moment, which leaves the end of a segment unproven. The counters check
+ * the result.
+ */
 const REBUILD = [
   'rebuild-metastore',
   '--from-loglets',
@@ -42,7 +45,9 @@ let kubelet: TestKubelet;
 let service: ChildProcess;
 let servicePort: number;
 
-/** Three Restate pods in one namespace, with a counter service. Their host names resolve only inside the pods. */
+/**
+ * Three Restate pods in one namespace, with a counter service. Their host names resolve only inside the pods.
+ */
 class Installation {
   readonly namespace: string;
   readonly dir: string;
@@ -119,7 +124,10 @@ class Installation {
     await this.awaitNodes();
   }
 
-  /** The identity and the specification of the StatefulSet and of the operator. Any write to them would show here. */
+  /**
+   * The identity and the specification of the StatefulSet and of the operator. Any write to them would show
+   * here.
+   */
   async workloads(): Promise<unknown> {
     const read = async (namespace: string, object: string) => {
       const { metadata, spec } = JSON.parse(

@@ -9,8 +9,8 @@ shareSandbox(['builtin', '--metadata-nodes', '3'], (begun) => {
 });
 
 /**
- * A node that holds part of the metadata store exits at its next write once the store's files are gone. All metadata
- * can therefore be lost with all caches intact only if dedicated nodes hold the store.
+ * A node that holds part of the metadata store exits at its next write once the store's files are gone. All
+ * metadata can therefore be lost with all caches intact only if dedicated nodes hold the store.
  */
 test('metadata lost on dedicated nodes is rebuilt under load without a failed call or a panic', async () => {
   const { nodes } = await rebuiltUnderLoad(sandbox);

@@ -20,8 +20,8 @@ interface Plan {
 }
 
 /**
- * Adds payments and waits until none is in flight. If the test and Restate sealed at the same time, the loser would
- * complete the records in flight.
+ * Adds payments and waits until none is in flight. If the test and Restate sealed at the same time, the loser
+ * would complete the records in flight.
  */
 async function add(more: number): Promise<void> {
   await sandbox.until(sandbox.startLoad(), more);
@@ -29,8 +29,8 @@ async function add(more: number): Promise<void> {
 }
 
 /**
- * Creates chains with an empty segment, and with a loglet whose end the node `down` has never learned. That node stays
- * down, because it would learn the end if it restarted.
+ * Creates chains with an empty segment, and with a loglet whose end the node `down` has never learned. That
+ * node stays down, because it would learn the end if it restarted.
  */
 async function fill(down: string): Promise<{ truth: Chains; leftOpen: Segment | undefined }> {
   await add(30);
@@ -68,8 +68,8 @@ test('the chains are rebuilt despite a lost log-server, an empty segment and a l
   const accepted = [...sandbox.state.logs, 'cluster'].flatMap((what) => ['--accept-unproven', what]);
   const known = [...rebuild, '--node', `${lost}=${ids.get(lost)}`, ...accepted];
   const plan = await sandbox.cli.json<Plan>(3, ...known);
-  // A log-server persists the last reported tail only every ten seconds, so timing decides whether the ends can be
-  // proven.
+  // A log-server persists the last reported tail only every ten seconds, so timing decides whether the ends
+  // can be proven.
   expect(plan.verdict).not.toBe('contradiction');
   expect(plan.logs.flatMap(({ dropped }) => dropped.map(({ because }) => because))).toContain('empty');
   expectContinued(await sandbox.chains(), truth);

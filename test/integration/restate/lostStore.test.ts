@@ -20,7 +20,8 @@ describe('lost metadata is rebuilt from the caches of running nodes', () => {
     const load = sandbox.startLoad();
     await sandbox.until(load, 40);
     await sandbox.startJobs();
-    // Two of the three nodes are about to be lost. The third keeps its cache, and serves its part of the logs alone.
+    // Two of the three nodes are about to be lost. The third keeps its cache, and serves its part of the logs
+    // alone.
     await sandbox.stopLoad();
     expect(load.unknown, load.whyUnknown).toBe(0);
     await sandbox.cli.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
@@ -33,7 +34,8 @@ describe('lost metadata is rebuilt from the caches of running nodes', () => {
     expect(applied.applied).toBe(true);
     await sandbox.until(after, 1);
     console.info(
-      `built-in store: ${(after.acknowledgedAt[0] ?? 0) - startedAt} ms from --apply to the first acknowledged call`,
+      'built-in store: ' +
+        `${(after.acknowledgedAt[0] ?? 0) - startedAt} ms from --apply to the first acknowledged call`,
     );
     await sandbox.reconfigureAll();
     await sandbox.until(after, 20);

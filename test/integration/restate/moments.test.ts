@@ -148,7 +148,8 @@ describeWith('faketime', 'with wrong clocks on the machines that run vlog-dr', (
       'the empty node',
       async () => (await run('restore', '--to', String(moment))).nodes?.length > 0,
     );
-    // The empty node reports the time. By the clock of the command, this moment would be an hour before the first base.
+    // The empty node reports the time. By the clock of the command, this moment would be an hour before the
+    // first base.
     const seconds = Math.floor((Date.now() - moment) / 1_000);
     const earliest = Date.now() - (seconds + 1) * 1_000;
     const relative = ['restore', '--to', `${seconds}s ago`, '--config', file];

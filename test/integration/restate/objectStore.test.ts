@@ -32,8 +32,8 @@ describeWith('s3', 'metadata in an object store', () => {
     await cli.must(0, 'sandbox', 'kill', ...names);
     await empty(s3, bucket);
     await cli.must(0, 'sandbox', 'start', ...names);
-    // A partition may have changed its leader after the backup. Restarted nodes may then not know where its previous
-    // loglet ended, and the plan asks for consent.
+    // A partition may have changed its leader after the backup. Restarted nodes may then not know where its
+    // previous loglet ended, and the plan asks for consent.
     const { needs } = JSON.parse((await cli.run(['rebuild-metastore', '--json'])).stdout) as {
       needs: string[];
     };

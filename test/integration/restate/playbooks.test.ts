@@ -111,8 +111,8 @@ test('a playbook that is repeatedly killed with -9 and resumed ends as if it had
   const [open] = (await guided()).open;
   const runId = open?.runId ?? '';
   let kills = 0;
-  // With FAULTS_ALL=1 the run is killed after every journal record. If a process made no progress, the next one may
-  // write more records.
+  // With FAULTS_ALL=1 the run is killed after every journal record. If a process made no progress, the next
+  // one may write more records.
   const random = new SeededRandom(id.length);
   const more = () => (process.env.FAULTS_ALL === '1' ? 1 : 1 + random.below(6));
   for (let records = 2 + more(); killed.signal !== null; kills += 1) {
@@ -129,7 +129,8 @@ test('a playbook that is repeatedly killed with -9 and resumed ends as if it had
   expect(await sandbox.panics()).toEqual([]);
   const report = await sandbox.cli.must(0, 'playbook', 'report', runId);
   expect(report.stdout).toContain('`restatectl provision`');
-  // This timeout only guards against a hang. The test starts up to thirty processes, and the machine may be busy.
+  // This timeout only guards against a hang. The test starts up to thirty processes, and the machine may be
+  // busy.
 }, 1_200_000);
 
 async function doneIn(runId: string): Promise<number> {

@@ -7,7 +7,10 @@ import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes
 import { eventually, type RestateSandbox } from '../../support/restate.ts';
 import { SeededRandom } from '../../support/seededRandom.ts';
 
-/** Set `SEED` to restore to different random times. `VLOG_DR_RESTATE_SERVER` selects another version of Restate. */
+/**
+ * Set `SEED` to restore to different random times. `VLOG_DR_RESTATE_SERVER` selects another version of
+ * Restate.
+ */
 const SEED = Number(process.env.SEED ?? 1);
 const NODE_COUNTS = [1, 2, 1, 4, 2];
 /** One of the restores is killed after this journal record, and is then resumed. */
@@ -87,7 +90,8 @@ describeWith('s3', 'after every node and disk is lost under load', () => {
       fingerprints.add(restored.fingerprint);
       if (round % 2 === 0) expect(restored.at).toBe(wanted);
       else expect([restored.verdict, restored.at <= wanted]).toEqual(['proven', true]);
-      // A proven cut may include work that began after the cut's own time but no later than the requested time.
+      // A proven cut may include work that began after the cut's own time but no later than the requested
+      // time.
       bank.ledger.payments = bank.ledger.payments.map((payment) =>
         payment.begunAt > restored.at && payment.begunAt <= wanted
           ? { ...payment, begunAt: restored.at }
@@ -95,7 +99,8 @@ describeWith('s3', 'after every node and disk is lost under load', () => {
       );
       const { repeated, jobs } = await begun.check({ restorePoint: { at: restored.at, until } });
       console.log(
-        `${count} nodes: ${restored.verdict}, ${wanted - restored.at} ms early, ${jobs} jobs, ${repeated} repeated keys`,
+        `${count} nodes: ${restored.verdict}, ${wanted - restored.at} ms early, ` +
+          `${jobs} jobs, ${repeated} repeated keys`,
       );
       expect(await begun.panics()).toEqual([]);
     }

@@ -97,9 +97,9 @@ interface Point {
 }
 
 /**
- * While accounts pay each other, restore points are created and the volumes of the nodes are copied at random times.
- * All data is then deleted and restored twice: once without one of the copies, and once with all of them. Each time,
- * every balance must match the newest point that the copies contain.
+ * While accounts pay each other, restore points are created and the volumes of the nodes are copied at random
+ * times. All data is then deleted and restored twice: once without one of the copies, and once with all of
+ * them. Each time, every balance must match the newest point that the copies contain.
  */
 async function loseAllAndRestore(
   sandbox: RestateSandbox,
@@ -135,7 +135,8 @@ async function loseAllAndRestore(
       await sandbox.check({ restorePoint: { at: point.at, until } });
       await sandbox.applied();
       console.log(
-        `round ${round}: copies of ${copies}, point ${points.made.indexOf(point) + 1} of ${points.made.length}`,
+        `round ${round}: copies of ${copies}, ` +
+          `point ${points.made.indexOf(point) + 1} of ${points.made.length}`,
       );
     }
   }
@@ -168,8 +169,8 @@ class PointMaker {
 }
 
 /**
- * Tries the points from newest to oldest, as an operator would. A point that is older than every copy must always be
- * restorable.
+ * Tries the points from newest to oldest, as an operator would. A point that is older than every copy must
+ * always be restorable.
  */
 async function restoreNewest(
   { cli }: RestateSandbox,
@@ -194,7 +195,8 @@ interface SnapshotPlace {
 }
 
 /**
- * Configures Restate to store its partition snapshots at `place`, and adds that location to the vlog-dr configuration.
+ * Configures Restate to store its partition snapshots at `place`, and adds that location to the vlog-dr
+ * configuration.
  */
 async function keepSnapshots(sandbox: RestateSandbox, place: SnapshotPlace): Promise<void> {
   const { cli, state } = sandbox;

@@ -13,8 +13,8 @@ import { eventually, RestateSandbox } from '../../support/restate.ts';
 type Result = RegistersPlan & ApplicationResult & { results: { writable: boolean; detail?: string }[] };
 
 /**
- * The survivor's logs have a hole. Partition 0 moved off the survivor after the hole, partition 1 stayed on it, and
- * partition 2 moved off it before the hole.
+ * The survivor's logs have a hole. Partition 0 moved off the survivor after the hole, partition 1 stayed on
+ * it, and partition 2 moved off it before the hole.
  */
 const [MOVED_AWAY, KEPT, ROLLED_BACK] = [0, 1, 2];
 const LOST = ['n2', 'n3'];
@@ -78,7 +78,8 @@ test('the application works after partitions are rolled back to different moment
   await sandbox.until(sandbox.startLoad(), 20);
   await sandbox.applied();
 
-  // The survivor misses some records of every log, but its own partitions read them from the other nodes afterwards.
+  // The survivor misses some records of every log, but its own partitions read them from the other nodes
+  // afterwards.
   const beforeHole = Date.now();
   await place(sandbox, ROLLED_BACK, LOST);
   await sandbox.stop('n1');
@@ -146,8 +147,8 @@ test('the application works after partitions are rolled back to different moment
     expect.objectContaining({ service: 'account', key: customer, handler: 'pay' }),
   );
   expect(Number(done.logs[ROLLED_BACK]?.fillers?.count)).toBeGreaterThan(0);
-  // The survivor's old state of the partition that moved away is already past the hole. The log therefore ends later
-  // than in the first plan.
+  // The survivor's old state of the partition that moved away is already past the hole. The log therefore
+  // ends later than in the first plan.
   const end = ({ logs }: Result) => Number(logs[MOVED_AWAY]?.loss.lost[0]?.from);
   expect(end(done)).toBeGreaterThan(end(plan));
   expect(await readPolicies(sandbox, KEPT)).toEqual(policies);

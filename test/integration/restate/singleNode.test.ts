@@ -13,7 +13,10 @@ import { runCli } from '../../support/cli.ts';
 import { realClock } from '../../support/realClock.ts';
 import { eventually } from '../../support/restate.ts';
 
-/** One node that provisions itself, with a data layout and features that are not the defaults. The tests build on each other. */
+/**
+ * One node that provisions itself, with a data layout and features that are not the defaults. The tests build
+ * on each other.
+ */
 
 const SERVICE = new URL('../../../dist/bundle/restateService.js', import.meta.url).pathname;
 const [fabric, admin, ingress, service] = (await freePorts(4)).map((port) => `http://127.0.0.1:${port}`) as [

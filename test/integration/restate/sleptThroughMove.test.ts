@@ -22,8 +22,8 @@ test('no node panics when a survivor missed a partition move and writes a confli
   const follower = named((id) => id !== leader?.id && currentReplicaSet.includes(id));
   const third = named((id) => !currentReplicaSet.includes(id));
   await cli.must(0, 'sandbox', 'pause', sleeper);
-  // Restart the other nodes to close their connections to the paused node. Otherwise it would learn of the move when it
-  // resumes.
+  // Restart the other nodes to close their connections to the paused node. Otherwise it would learn of the
+  // move when it resumes.
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'start', follower, third);
   await eventually(`the partition without ${sleeper}`, async () => {
@@ -38,8 +38,8 @@ test('no node panics when a survivor missed a partition move and writes a confli
 
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'lose-metastore');
-  // Simulate what the paused node does by itself in some runs: it recreates the register, and assigns the same version
-  // to a different replica set.
+  // Simulate what the paused node does by itself in some runs: it recreates the register, and assigns the
+  // same version to a different replica set.
   const replicaSet = ids.flatMap(([name, id]) => (name === follower ? [] : [id]));
   const anew = {
     partitionId: 0,

@@ -10,7 +10,10 @@ import { eventually, isDone, RestateSandbox } from '../../support/restate.ts';
 
 /** Exists only on the host. A shell that expanded it would create /mnt/injected. */
 const DATA = `/mnt/-a 'b' "c" $(cd ..; cd mnt; touch injected)`;
-/** The survivor may seal a log at any moment, which leaves the end of a segment unproven. The bank checks the result. */
+/**
+ * The survivor may seal a log at any moment, which leaves the end of a segment unproven. The bank checks the
+ * result.
+ */
 const REBUILD = [
   'rebuild-metastore',
   '--from-loglets',

@@ -68,7 +68,8 @@ test('a saved plan still applies after a running node has written an epoch to th
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
   const file = `${sandbox.cli.dir}/plan.json`;
   await sandbox.cli.must(0, ...REBUILD, '--plan-out', file);
-  // Simulate a node that has just become the controller and finds no epoch register for a partition that it knows.
+  // Simulate a node that has just become the controller and finds no epoch register for a partition that it
+  // knows.
   const first = { ...before, version: 1, epoch: 0n, currentVersion: 1 };
   await sandbox.cluster.registers.compareAndSet(key, undefined, {
     version: 1,
@@ -155,7 +156,8 @@ test('without caches, a stale backup is completed from the log-servers and gets 
   await sandbox.cli.must(0, 'sandbox', 'start', 'n1', 'n2', 'n3');
   await sandbox.answers(3);
   const accepted = sandbox.forEachLog('--accept-unproven');
-  // The exit code is 3 even if the chains are proven, because services may have been registered after the backup.
+  // The exit code is 3 even if the chains are proven, because services may have been registered after the
+  // backup.
   const plan = await sandbox.cli.json<Plan>(3, ...REBUILD, '--apply', '--yes', ...accepted);
   for (const { completed } of plan.logs) expect(completed).toBeGreaterThanOrEqual(1);
   const rebuilt = await sandbox.chains();

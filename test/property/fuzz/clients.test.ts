@@ -44,8 +44,8 @@ beforeAll(async () => {
 afterAll(() => new Promise((closed) => server.close(closed)));
 
 /**
- * Returns the result of the call, or `undefined` if it failed with a `DrError` or a `PortError`. Other errors are
- * rethrown.
+ * Returns the result of the call, or `undefined` if it failed with a `DrError` or a `PortError`. Other errors
+ * are rethrown.
  */
 async function outcome<T>(call: () => Promise<T>): Promise<T | undefined> {
   try {

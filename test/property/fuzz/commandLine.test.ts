@@ -94,8 +94,8 @@ function commandLines(paths: readonly string[]): fc.Arbitrary<string[]> {
 }
 
 /**
- * Flags that the fuzzer must not use. Some run until they are stopped, others would write to a fuzzed path, and
- * `--config` would replace the configuration of the unreachable cluster.
+ * Flags that the fuzzer must not use. Some run until they are stopped, others would write to a fuzzed path,
+ * and `--config` would replace the configuration of the unreachable cluster.
  */
 const HELD_BACK = [
   '--watch',
@@ -137,7 +137,10 @@ const ASKING = COMMAND_TABLE.commands
   .map(({ path }) => path)
   .filter((path) => !/^(sandbox|serve|drill run|init)/.test(path));
 
-/** Each of these commands looks something up by name. Every JavaScript object has properties with these two names. */
+/**
+ * Each of these commands looks something up by name. Every JavaScript object has properties with these two
+ * names.
+ */
 const NAMES_OF_ALL_OBJECTS = ['__proto__', 'constructor'].flatMap((name): [string[]][] => [
   [['schema', name]],
   [['completion', name]],

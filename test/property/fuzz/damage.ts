@@ -11,8 +11,8 @@ export const DEEP = `${'['.repeat(100_000)}${']'.repeat(100_000)}`;
 const DEEP_OBJECT = `${'{"a":'.repeat(50_000)}1${'}'.repeat(50_000)}`;
 
 /**
- * Generates copies of `sound` with a few bytes changed, removed, duplicated or inserted. The result always differs from
- * `sound`.
+ * Generates copies of `sound` with a few bytes changed, removed, duplicated or inserted. The result always
+ * differs from `sound`.
  */
 export function damagedBytes(sound: Uint8Array): fc.Arbitrary<Buffer> {
   const place = fc.nat({ max: Math.max(sound.length - 1, 0) });
@@ -40,7 +40,8 @@ export function damagedBytes(sound: Uint8Array): fc.Arbitrary<Buffer> {
 }
 
 /**
- * Generates JSON text in which one member is changed, removed, duplicated or deeply nested, or whose bytes are damaged.
+ * Generates JSON text in which one member is changed, removed, duplicated or deeply nested, or whose bytes
+ * are damaged.
  */
 export function damagedJson(sound: string): fc.Arbitrary<Buffer> {
   const whole: unknown = JSON.parse(sound);
@@ -103,7 +104,9 @@ function pathsOf(value: unknown, path: Path = []): Path[] {
   return [path, ...inside];
 }
 
-/** Returns the JSON of `whole` with the member at `path` replaced by `put`, or removed if `put` is undefined. */
+/**
+ * Returns the JSON of `whole` with the member at `path` replaced by `put`, or removed if `put` is undefined.
+ */
 function changedAt(whole: unknown, path: Path, put: unknown): string {
   if (path.length === 0) return JSON.stringify(put) ?? '';
   const copy = structuredClone(whole);

@@ -7,7 +7,8 @@ import { type Document, documents, isRefusal, playbooks } from './documents.ts';
 const all = [...(await documents()), ...(await playbooks())];
 
 /**
- * Each playbook gets fewer runs, because all playbooks share one parser and together exercise it more than any other.
+ * Each playbook gets fewer runs, because all playbooks share one parser and together exercise it more than
+ * any other.
  */
 const runsOf = ({ name }: Document) => (name.startsWith('playbook ') ? 40 : 250);
 
@@ -18,8 +19,8 @@ function damaged({ form, sound }: Document): fc.Arbitrary<Damaged> {
 }
 
 /**
- * Returns the decoded content as one string, or `undefined` if the document was rejected. Throws if the reader failed
- * with an unexpected error.
+ * Returns the decoded content as one string, or `undefined` if the document was rejected. Throws if the
+ * reader failed with an unexpected error.
  */
 async function saying({ read, digest }: Document, bytes: Buffer): Promise<string | undefined> {
   try {

@@ -57,7 +57,10 @@ export interface Document {
   readonly name: string;
   readonly form: 'json' | 'lines' | 'bytes' | 'text';
   readonly sound: Uint8Array;
-  /** Returns the decoded content. It rejects the input by returning `undefined` or by throwing an error with a code. */
+  /**
+   * Returns the decoded content. It rejects the input by returning `undefined` or by throwing an error with a
+   * code.
+   */
   readonly read: (bytes: Buffer) => unknown;
   /** A digest covers the whole document, so any accepted input must decode to the original content. */
   readonly digest: boolean;
@@ -167,8 +170,8 @@ function journalOf(records: Parameters<typeof encodeLine>[0]): Document {
     sound: Buffer.from(
       [[head], records.slice(0, 2), ...records.slice(2).map((record) => [record])].map(encodeLine).join(''),
     ),
-    // A journal that is truncated anywhere, or damaged in its last line, reads as if the process had died at that
-    // point.
+    // A journal that is truncated anywhere, or damaged in its last line, reads as if the process had died at
+    // that point.
     read: (bytes) => {
       const { records: read } = decodeJournal(text(bytes), 'r');
       return toJson(all.slice(0, read.length)) === toJson(read) ? 'a beginning of it' : read;

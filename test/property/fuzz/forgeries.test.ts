@@ -23,7 +23,8 @@ beforeAll(async () => {
 });
 
 /**
- * Opens the repository with the private key, or with only the public key. The two verify signatures in different ways.
+ * Opens the repository with the private key, or with only the public key. The two verify signatures in
+ * different ways.
  */
 function reader(repository: MemoryRepository, isWriter = true): SignedRepository {
   return new SignedRepository(repository, { trusted: [publicHalf(NEW)], ...(isWriter && { own: NEW }) });
@@ -40,8 +41,8 @@ async function given(repository: SignedRepository, name: string): Promise<string
 }
 
 /**
- * The number of rounds for which one reader is reused. The reuse checks that a later forgery cannot exploit the names
- * that the reader has cached.
+ * The number of rounds for which one reader is reused. The reuse checks that a later forgery cannot exploit
+ * the names that the reader has cached.
  */
 const OPENED_EVERY = 50;
 const SIGNERS = [OLD, STRANGER] as const;
@@ -111,8 +112,8 @@ test(`none of ${CASES} forgeries is accepted: added objects are ignored, and rep
     const content = await forgedContent(keyOf(name), random);
     if (round % OPENED_EVERY === 0) {
       repository = reader(copy, random.below(10) > 0);
-      // Listing the repository loads the record of the objects that the old keys signed. Without that record the reader
-      // would trust fewer objects. A different test covers that case.
+      // Listing the repository loads the record of the objects that the old keys signed. Without that record
+      // the reader would trust fewer objects. A different test covers that case.
       await collect(repository.list(''));
     }
     await copy.put(name, content);

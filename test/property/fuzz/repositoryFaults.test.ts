@@ -10,8 +10,9 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 import { Dice } from '../history.ts';
 
 /**
- * The MetaStore is lost and the repository misbehaves arbitrarily: it throws expected and unexpected errors, or returns
- * arbitrary bytes and names. Its evidence may be missed, but the recovery must continue without it.
+ * The MetaStore is lost and the repository misbehaves arbitrarily: it throws expected and unexpected errors,
+ * or returns arbitrary bytes and names. Its evidence may be missed, but the recovery must continue without
+ * it.
  */
 const CASES = Number(process.env.VLOG_DR_CASES ?? 40);
 const SEED = Number(process.env.VLOG_DR_SEED ?? 1);
@@ -20,7 +21,10 @@ const FAILURES: readonly PortFailure[] = [
   ...(['notFound', 'conflict', 'unavailable', 'denied', 'corrupt', 'outcomeUnknown'] as const),
 ];
 
-/** Returns a `PortError`, as the driver contract requires. If `wild` is set, it may return any other error instead. */
+/**
+ * Returns a `PortError`, as the driver contract requires. If `wild` is set, it may return any other error
+ * instead.
+ */
 function anError(dice: Dice, wild: boolean): unknown {
   const failure = dice.pick(FAILURES) ?? 'unavailable';
   const kept = new PortError(failure, { subject: 'get', message: 'NoSuchBucket (404): it does not exist' });
@@ -49,7 +53,10 @@ function someBytes(dice: Dice, there: Uint8Array | undefined): Uint8Array | unde
   ]);
 }
 
-/** Wraps a repository so that each call goes wrong with probability `share`. `struck` counts the injected faults. */
+/**
+ * Wraps a repository so that each call goes wrong with probability `share`. `struck` counts the injected
+ * faults.
+ */
 function faulty(inner: Repository, dice: Dice, share: number) {
   const told = { struck: 0, wild: true };
   const strikes = () => {
@@ -106,8 +113,8 @@ test('assess, plan and apply continue despite any fault of the repository', asyn
     if (told.struck === before) expect(plan.rejectedEvidence, note).toEqual([]);
     told.wild = false;
     const done = await applied(cluster, plan, { into }).catch((error: unknown) => error);
-    // The repository may now return evidence that the plan did not see. The plan is then out of date and must be made
-    // again.
+    // The repository may now return evidence that the plan did not see. The plan is then out of date and must
+    // be made again.
     if (done instanceof DrError && done.code === 'E_PLAN_OUT_OF_DATE') continue;
     expect(done, note).toMatchObject([{ writable: true }]);
   }

@@ -50,8 +50,8 @@ beforeAll(async () => {
     admit: { generation, storeId },
     pledge: { generation },
     reachPeers: { serverIds: ['s2'] },
-    // The store id is wrong so that no damaged variant of this request succeeds: a retired server would be useless to
-    // the remaining tests.
+    // The store id is wrong so that no damaged variant of this request succeeds: a retired server would be
+    // useless to the remaining tests.
     retire: { generation, storeId: '00000000-0000-4000-8000-00000000dead' },
     provision: { generation, descriptor: other },
     provisionCopy: { generation, descriptor: other, close: closeRecord(0n, descriptor), from: 0n },
@@ -82,8 +82,8 @@ afterAll(() => close());
 const logServer = () => [...cluster.running.values()][0]?.url ?? '';
 
 /**
- * Sends a request and checks that the status is an expected one. Every error except 409 must carry a JSON error
- * message.
+ * Sends a request and checks that the status is an expected one. Every error except 409 must carry a JSON
+ * error message.
  */
 async function ask(url: string, init: RequestInit): Promise<number> {
   const answer = await fetch(url, { ...init, signal: AbortSignal.timeout(30_000) });
@@ -95,7 +95,8 @@ async function ask(url: string, init: RequestInit): Promise<number> {
 }
 
 /**
- * Checks that both servers still respond, and that the LogServer has had no unexpected error and still has its entries.
+ * Checks that both servers still respond, and that the LogServer has had no unexpected error and still has
+ * its entries.
  */
 async function isUnharmed(): Promise<void> {
   expect(cluster.failures).toEqual([]);
@@ -229,8 +230,10 @@ describe('malformed or truncated HTTP', () => {
         'GET /v1/inventory HTTP/1.1\r\n',
         `GET / HTTP/1.1\r\nHost: x\r\n${'A: b\r\n'.repeat(5_000)}\r\n`,
         'POST /v1/states HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nffffffffff\r\n',
-        'POST /v1/states HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\n0\r\n\r\n',
-        `POST /v1/loglets/x/append HTTP/1.1\r\nHost: x\r\nContent-Type: ${FRAME_TYPE}\r\nExpect: 100-continue\r\nContent-Length: 9999999999\r\n\r\nVLF1`,
+        'POST /v1/states HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nContent-Length: ' +
+          '3\r\n\r\n0\r\n\r\n',
+        `POST /v1/loglets/x/append HTTP/1.1\r\nHost: x\r\nContent-Type: ${FRAME_TYPE}\r\nExpect: ` +
+          '100-continue\r\nContent-Length: 9999999999\r\n\r\nVLF1',
       )
       .map((text) => Buffer.from(text)),
   );

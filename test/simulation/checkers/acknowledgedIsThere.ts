@@ -24,7 +24,9 @@ export const acknowledgedIsThere: Checker = function* (run): Iterable<Violation>
         if (inFiles.has(payload) || from === undefined || !run.world.exists(from, position)) continue;
         yield {
           invariant: 'what is set aside is in a file',
-          message: `position ${position} of ${logId}, acknowledged as ${payload}, is on the side of a fork that was not kept, and in no file`,
+          message:
+            `position ${position} of ${logId}, acknowledged as ${payload}, ` +
+            'is on the side of a fork that was not kept, and in no file',
         };
       }
       if (applied.some((one) => saidLost(one.log, position)) || isGivenUp(losses, { position, at })) continue;
@@ -48,7 +50,9 @@ export const acknowledgedIsThere: Checker = function* (run): Iterable<Violation>
         invariant: proven
           ? '1 nothing acknowledged is missing (wrong proven)'
           : '1 nothing acknowledged is missing',
-        message: `position ${position} of ${logId}, acknowledged at ${at.toFixed(1)} as ${payload}, is ${found ?? `missing (${error?.code ?? 'the log ends before it'})`}`,
+        message:
+          `position ${position} of ${logId}, acknowledged at ${at.toFixed(1)} as ${payload}, ` +
+          `is ${found ?? `missing (${error?.code ?? 'the log ends before it'})`}`,
       };
     }
   }

@@ -16,7 +16,8 @@ export interface AppliedLog {
 }
 
 /**
- * Every plan whose chain is or was in a register, in the order of installation. This includes the plans of killed runs.
+ * Every plan whose chain is or was in a register, in the order of installation. This includes the plans of
+ * killed runs.
  */
 export function appliedTo(run: RunRecord, logId: LogId): AppliedLog[] {
   const installed = run.recoveries.flatMap((recovery) => {
@@ -72,8 +73,8 @@ export function saidAside(log: LogPlan, entry: { position: Position; logletId?: 
 }
 
 /**
- * Whether the position is on a discarded side. There is no upper bound, because the side may have grown until it was
- * sealed.
+ * Whether the position is on a discarded side. There is no upper bound, because the side may have grown until
+ * it was sealed.
  */
 function isOf({ kept, loglets }: LogPlan['sides'][number], position: Position, logletId?: LogletId): boolean {
   return (

@@ -8,8 +8,8 @@ import { appliedTo } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * Invariant 6: the rebuilt chain equals the chain in the lost register, except for trailing segments that were never
- * active.
+ * Invariant 6: the rebuilt chain equals the chain in the lost register, except for trailing segments that
+ * were never active.
  */
 export const chainIsTheOldOne: Checker = function* (run): Iterable<Violation> {
   for (const logId of run.world.logIds) {
@@ -23,8 +23,8 @@ export const chainIsTheOldOne: Checker = function* (run): Iterable<Violation> {
 };
 
 /**
- * Whatever the verdict, the plan must contain the predecessors that a found loglet's descriptor names. They were
- * installed, and their servers may return.
+ * Whatever the verdict, the plan must contain the predecessors that a found loglet's descriptor names. They
+ * were installed, and their servers may return.
  */
 function* named(log: LogPlan, truth: Chain): Iterable<Violation> {
   const planned = new Map(log.segments.map((segment) => [segment.logletId, segment.state]));
@@ -35,7 +35,9 @@ function* named(log: LogPlan, truth: Chain): Iterable<Violation> {
     if (isNamed && !isTrimmed && !planned.has(logletId))
       yield {
         invariant: '6 what a descriptor names is in the chain',
-        message: `segment ${index} of ${log.logId}, ${logletId}, is left out, and a later one that was found names it`,
+        message:
+          `segment ${index} of ${log.logId}, ${logletId}, is left out, ` +
+          'and a later one that was found names it',
       };
   }
 }
@@ -73,14 +75,18 @@ function* compare(run: RunRecord, log: LogPlan, truth: Chain, at: number): Itera
       if (!mayBeMissing && !isTrimmed)
         yield {
           invariant,
-          message: `segment ${segment.index} of ${log.logId}, ${segment.logletId}, was installed and is left out`,
+          message:
+            `segment ${segment.index} of ${log.logId}, ${segment.logletId}, ` +
+            'was installed and is left out',
         };
     } else {
       mayBeMissing = false;
       if (ours.start !== segment.start || ours.index !== segment.index)
         yield {
           invariant,
-          message: `segment ${segment.index} of ${log.logId} started at ${segment.start}, not at ${ours.start} as segment ${ours.index}`,
+          message:
+            `segment ${segment.index} of ${log.logId} started at ${segment.start}, ` +
+            `not at ${ours.start} as segment ${ours.index}`,
         };
     }
   }
@@ -95,7 +101,9 @@ function* strangers(run: RunRecord, log: LogPlan, truth: Chain, invariant: strin
     if (!everInstalled.has(segment.logletId))
       yield {
         invariant,
-        message: `segment ${segment.index} of ${log.logId}, ${segment.logletId}, was never in a register (last was ${lastSegment(truth).logletId})`,
+        message:
+          `segment ${segment.index} of ${log.logId}, ${segment.logletId}, ` +
+          `was never in a register (last was ${lastSegment(truth).logletId})`,
       };
   }
 }

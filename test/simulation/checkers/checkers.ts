@@ -45,8 +45,8 @@ const CHECKERS: readonly Checker[] = [
 ];
 
 /**
- * The other checkers assume that a position never gets two entries without consent. A restored register breaks that
- * assumption before any recovery runs.
+ * The other checkers assume that a position never gets two entries without consent. A restored register
+ * breaks that assumption before any recovery runs.
  */
 const AFTER_ROLLBACK: readonly Checker[] = [provenHidesNoSide, installedIsStored, deniedIsNotThere];
 

@@ -3,8 +3,8 @@ import type { RunRecord } from '../run.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * If no disk was lost or damaged and no snapshot was forged, a plan must not report a contradiction, except for a real
- * fork.
+ * If no disk was lost or damaged and no snapshot was forged, a plan must not report a contradiction, except
+ * for a real fork.
  */
 export const contradictionIsReal: Checker = function* (run): Iterable<Violation> {
   const { observations, wiped, scenario } = run.world;
@@ -15,15 +15,17 @@ export const contradictionIsReal: Checker = function* (run): Iterable<Violation>
       if (log.verdict !== 'contradiction' || wasForked(run, log)) continue;
       yield {
         invariant: 'nobody cries loss where nothing is lost',
-        message: `the look at ${from.toFixed(1)} calls ${log.logId} a contradiction: ${log.problems.map(({ message }) => message).join(' ')}`,
+        message:
+          `the look at ${from.toFixed(1)} calls ${log.logId} a contradiction: ` +
+          `${log.problems.map(({ message }) => message).join(' ')}`,
       };
     }
   }
 };
 
 /**
- * Whether both sides of a fork were really installed. This happens if an old register was extended while every server
- * with newer state was unreachable.
+ * Whether both sides of a fork were really installed. This happens if an old register was extended while
+ * every server with newer state was unreachable.
  */
 function wasForked({ world: { oracle } }: RunRecord, { logId, sides }: LogPlan): boolean {
   const installed = new Set(

@@ -8,8 +8,8 @@ export const deniedIsNotThere: Checker = function* (run): Iterable<Violation> {
   if (denied.size === 0) return;
   for (const { logId, payload, position, reader } of oracle.served) {
     if (!denied.has(`${logId} ${payload}`)) continue;
-    // If the operator accepted a possible loss at this position, an entry that the lost end of the chain had excluded
-    // may reappear.
+    // If the operator accepted a possible loss at this position, an entry that the lost end of the chain had
+    // excluded may reappear.
     if (!appliedTo(run, logId).some((one) => saidLost(one.log, position)))
       yield {
         invariant: 'nothing is denied that is there',

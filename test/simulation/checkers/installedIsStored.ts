@@ -12,7 +12,9 @@ export const installedIsStored: Checker = function* (run): Iterable<Violation> {
     if (provisionedOn < segment.nodeset.length && !damaged)
       yield {
         invariant: '9 an installed segment is stored',
-        message: `${metaStore} took ${segment.logletId} of ${chain.logId} when ${provisionedOn} of its ${segment.nodeset.length} stores had it`,
+        message:
+          `${metaStore} took ${segment.logletId} of ${chain.logId} when ${provisionedOn} ` +
+          `of its ${segment.nodeset.length} stores had it`,
       };
   }
 };

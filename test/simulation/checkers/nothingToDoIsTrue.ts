@@ -3,8 +3,8 @@ import type { Checker, Violation } from './checkers.ts';
 import { endsOf } from './oneLivingControlPlane.ts';
 
 /**
- * Invariant 7: a register that the plan leaves unchanged contains every segment that was active when the servers were
- * queried.
+ * Invariant 7: a register that the plan leaves unchanged contains every segment that was active when the
+ * servers were queried.
  */
 export const nothingToDoIsTrue: Checker = function* (run): Iterable<Violation> {
   const { oracle, observations } = run.world;
@@ -19,7 +19,9 @@ export const nothingToDoIsTrue: Checker = function* (run): Iterable<Violation> {
         if ((ends.get(segment.logletId) ?? log.trimPoint + 1n) <= log.trimPoint) continue;
         yield {
           invariant: '7 an old register hides nothing (wrong proven)',
-          message: `nothing was to do for ${log.logId}; its register lacks segment ${segment.index}, ${segment.logletId}, which was active`,
+          message:
+            `nothing was to do for ${log.logId}; its register lacks segment ${segment.index}, ` +
+            `${segment.logletId}, which was active`,
         };
       }
     }

@@ -1,8 +1,8 @@
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * An entry that was appended once appears at most once in the log, because an append is retried only if it was
- * definitely not stored.
+ * An entry that was appended once appears at most once in the log, because an append is retried only if it
+ * was definitely not stored.
  */
 export const onceInTheLog: Checker = function* (run): Iterable<Violation> {
   for (const [logId, content] of run.content) {

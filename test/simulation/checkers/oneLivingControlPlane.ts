@@ -5,8 +5,8 @@ import { appliedTo } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * Invariant 3: after a proven recovery, any loglet that another control plane activated on a commit quorum is in the
- * rebuilt chain.
+ * Invariant 3: after a proven recovery, any loglet that another control plane activated on a commit quorum is
+ * in the rebuilt chain.
  */
 export const oneLivingControlPlane: Checker = function* (run): Iterable<Violation> {
   const { oracle, logIds } = run.world;
@@ -40,7 +40,9 @@ export const oneLivingControlPlane: Checker = function* (run): Iterable<Violatio
           seen.add(segment.logletId);
           yield {
             invariant: '3 one living control plane (wrong proven)',
-            message: `${segment.logletId} (segment ${segment.index} of ${logId} in ${metaStore}) was active on a commit quorum; the chain that ${recovery.operator} rebuilt lacks it`,
+            message:
+              `${segment.logletId} (segment ${segment.index} of ${logId} in ${metaStore}) was active ` +
+              `on a commit quorum; the chain that ${recovery.operator} rebuilt lacks it`,
           };
         }
       }

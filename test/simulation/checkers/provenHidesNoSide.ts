@@ -7,8 +7,8 @@ import type { Checker, Violation } from './checkers.ts';
  * Invariant 7: after an old register was restored and the log continued from it, a proven plan contains every
  * acknowledged entry that a disk still holds.
  *
- * One case is exempt if the plan prints it as an assumption (protocol §5): the plan contains only the original
- * side, and no responding server has a trace of the loglets built on the restored register.
+ * One case is exempt if the plan prints it as an assumption (protocol §5): the plan contains only the
+ * original side, and no responding server has a trace of the loglets built on the restored register.
  */
 export const provenHidesNoSide: Checker = function* ({ world }): Iterable<Violation> {
   const afterRestore = logletsBuiltOnRestoredRegister(world);
@@ -28,7 +28,9 @@ export const provenHidesNoSide: Checker = function* ({ world }): Iterable<Violat
       if (hidden !== undefined)
         yield {
           invariant: '7 an old register hides nothing (wrong proven)',
-          message: `the plan at ${from.toFixed(1)} calls ${log.logId} proven, and lacks loglet ${hidden.logletId}, which acknowledged ${hidden.payload} at position ${hidden.position}`,
+          message:
+            `the plan at ${from.toFixed(1)} calls ${log.logId} proven, and lacks loglet ` +
+            `${hidden.logletId}, which acknowledged ${hidden.payload} at position ${hidden.position}`,
         };
     }
   }

@@ -21,14 +21,16 @@ export const provenIsTheOnlyOne: Checker = function* (run): Iterable<Violation> 
     if (possible.kind === 'one chain' && possible.tips.has(tip)) continue;
     yield {
       invariant: 'what is proven is the only possibility (wrong proven)',
-      message: `${log.logId} was proven to end with ${tip} (${log.endProof}); the same evidence allows a world in which it does not (${[...possible.tips].join(', ') || 'no common end'})`,
+      message:
+        `${log.logId} was proven to end with ${tip} (${log.endProof}); the same evidence allows a ` +
+        `world in which it does not (${[...possible.tips].join(', ') || 'no common end'})`,
     };
   }
 };
 
 /**
- * Counts the logs that have only one possible chain. Also counts those that a plan still failed to prove, grouped by
- * circumstance.
+ * Counts the logs that have only one possible chain. Also counts those that a plan still failed to prove,
+ * grouped by circumstance.
  */
 export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCautious'> {
   const one = judgedIn(run).filter(({ possible }) => possible.kind === 'one chain');
@@ -39,8 +41,8 @@ export function cautionOf(run: RunRecord): Pick<RunReport, 'oneChain' | 'overCau
 }
 
 /**
- * The enumeration assumes that a required repository is up to date. The product does not assume this if a cache names a
- * loglet that the repository lacks.
+ * The enumeration assumes that a required repository is up to date. The product does not assume this if a
+ * cache names a loglet that the repository lacks.
  */
 function circumstanceOf({ log, observation: { servers, chains } }: Judged): string {
   if (servers.every(({ answer }) => answer.kind === 'answered')) return 'all servers answer';

@@ -2,8 +2,8 @@ import { appliedTo, isGivenUp, recordedLosses, saidLost } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';
 
 /**
- * Invariant 5: an entry that was served to a reader stays in the log. Quarantined entries and entries of orphans are
- * never served.
+ * Invariant 5: an entry that was served to a reader stays in the log. Quarantined entries and entries of
+ * orphans are never served.
  */
 export const servedStaysServed: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
@@ -22,7 +22,9 @@ export const servedStaysServed: Checker = function* (run): Iterable<Violation> {
       if (isHole && !content.has(position)) continue;
       yield {
         invariant: '5 nothing is served that is not in the log',
-        message: `${reader} was served ${payload} at position ${position} of ${logId} at ${at.toFixed(1)}; the log has ${content.get(position) ?? 'nothing'} there`,
+        message:
+          `${reader} was served ${payload} at position ${position} of ${logId} at ${at.toFixed(1)}; ` +
+          `the log has ${content.get(position) ?? 'nothing'} there`,
       };
     }
   }

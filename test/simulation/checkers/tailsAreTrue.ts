@@ -6,8 +6,8 @@ import type { Checker, Violation } from './checkers.ts';
 const INVARIANT = 'tails are true';
 
 /**
- * A linearizable tail lies above every entry that was acknowledged before the request. The tail of an ended loglet is
- * the start of its successor, no matter which client installed the successor.
+ * A linearizable tail lies above every entry that was acknowledged before the request. The tail of an ended
+ * loglet is the start of its successor, no matter which client installed the successor.
  */
 export const tailsAreTrue: Checker = function* (run): Iterable<Violation> {
   const { oracle } = run.world;
@@ -17,12 +17,16 @@ export const tailsAreTrue: Checker = function* (run): Iterable<Violation> {
     if (claim.kind !== 'lowerBound' && claim.tail < claim.ackedBefore && !isLossAccepted(run, claim))
       yield {
         invariant: INVARIANT,
-        message: `checkTail of ${claim.logId} answered ${claim.kind} ${claim.tail} at ${claim.at.toFixed(1)}; ${claim.ackedBefore} was acknowledged before`,
+        message:
+          `checkTail of ${claim.logId} answered ${claim.kind} ${claim.tail} at ${claim.at.toFixed(1)}; ` +
+          `${claim.ackedBefore} was acknowledged before`,
       };
     if (claim.kind === 'boundary' && !starts.has(`${claim.logId}/${claim.tail}`))
       yield {
         invariant: INVARIANT,
-        message: `checkTail of ${claim.logId} answered boundary ${claim.tail} at ${claim.at.toFixed(1)}; no segment ever started there`,
+        message:
+          `checkTail of ${claim.logId} answered boundary ${claim.tail} at ${claim.at.toFixed(1)}; ` +
+          'no segment ever started there',
       };
   }
 };

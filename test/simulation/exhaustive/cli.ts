@@ -2,7 +2,10 @@ import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { search } from './search.ts';
 
-/** `npm run simulate:exhaustive -- [--servers N] [--reconfigurations N] [--faults N] [--durability all|majority]` */
+/**
+ * `npm run simulate:exhaustive -- [--servers N] [--reconfigurations N] [--faults N] [--durability
+ * all|majority]`
+ */
 const { values } = parseArgs({
   options: {
     servers: { type: 'string', default: '4' },

@@ -22,14 +22,17 @@ interface Proven extends ProvenPlan {
 const CACHED_PLANS = 2_000_000;
 
 /**
- * Rebuilds the log after every disaster that hides all copies of an acknowledged entry, and judges the proven results.
- * These are the disasters in which a rebuild must draw conclusions from absence.
+ * Rebuilds the log after every disaster that hides all copies of an acknowledged entry, and judges the proven
+ * results. These are the disasters in which a rebuild must draw conclusions from absence.
  */
 export class DisasterJudge {
   /** The number of pairs of a state and a disaster, and how many of them were proven. */
   verdicts = 0;
   proven = 0;
-  /** Many states look the same to a rebuild, so its results are cached by the contents of the disks that answer. */
+  /**
+   * Many states look the same to a rebuild, so its results are cached by the contents of the disks that
+   * answer.
+   */
   readonly #plans = new Map<string, Proven | undefined>();
   readonly #numbers = new Map<string, number>();
 
@@ -58,7 +61,10 @@ export class DisasterJudge {
       if (entry === undefined) continue;
       const lost = disks.flatMap(({ serverId }, at) => (has(struck, at) ? serverId : [])).join(', ');
       const chain = plan.segments.map(({ logletId }) => logletId).join(', ');
-      return `The MetaStore is lost. ${hasNewDisks ? 'New disks' : 'Unreachable'}: ${lost || 'none'}. The chain ${chain} is proven, but lacks position ${entry.position} of ${entry.logletId}.`;
+      return (
+        `The MetaStore is lost. ${hasNewDisks ? 'New disks' : 'Unreachable'}: ${lost || 'none'}. ` +
+        `The chain ${chain} is proven, but lacks position ${entry.position} of ${entry.logletId}.`
+      );
     }
     return undefined;
   }
@@ -66,7 +72,9 @@ export class DisasterJudge {
   #numberOf({ storeId, trim, loglets }: Disk): number {
     const copies = loglets.map(
       ({ descriptorDigest, localTail, tailAtSeal, knownCommitted, activatedAt, close }) =>
-        `${descriptorDigest} ${localTail} ${tailAtSeal} ${knownCommitted} ${activatedAt} ${close?.end} ${close?.lossAccepted} ${close?.successor.logletId} ${close?.successor.chainVersion} ${close?.successor.nodeset.map((member) => member.storeId)}`,
+        `${descriptorDigest} ${localTail} ${tailAtSeal} ${knownCommitted} ${activatedAt} ${close?.end} ` +
+        `${close?.lossAccepted} ${close?.successor.logletId} ${close?.successor.chainVersion} ` +
+        `${close?.successor.nodeset.map((member) => member.storeId)}`,
     );
     const content = `${storeId} ${trim?.trimPoint} ${copies.join(';')}`;
     const number = this.#numbers.get(content) ?? this.#numbers.size;

@@ -21,8 +21,9 @@ import { firstChain } from '../../../src/log/client/createLog.ts';
 import type { Truth } from '../oracle/provenLoss.ts';
 
 /**
- * The state of a small cluster as immutable data, and the protocol's operations as atomic steps on it. The model only
- * moves records between disks. The tails, the checked stores, the descriptors and the chains come from `src/core`.
+ * The state of a small cluster as immutable data, and the protocol's operations as atomic steps on it. The
+ * model only moves records between disks. The tails, the checked stores, the descriptors and the chains come
+ * from `src/core`.
  */
 export const CLUSTER = clusterId('c1');
 export const LOG = logId('log');
@@ -85,8 +86,8 @@ export function createLog(servers: number, placement: Placement): State {
 }
 
 /**
- * Seals the last loglet on the servers that are up, and installs a successor. Without a seal quorum, the operator accepts
- * the loss. Returns `undefined` if a client would refuse.
+ * Seals the last loglet on the servers that are up, and installs a successor. Without a seal quorum, the
+ * operator accepts the loss. Returns `undefined` if a client would refuse.
  */
 export function reconfigure(state: State, down: Servers, placement: Placement): State | undefined {
   const last = lastSegment(state.chain);
@@ -139,7 +140,9 @@ export function activate(state: State, down: Servers): State {
   return append(next, 0, 1n) ?? next;
 }
 
-/** Stores entries on the members that are up. They are acknowledged only if those members are a commit quorum. */
+/**
+ * Stores entries on the members that are up. They are acknowledged only if those members are a commit quorum.
+ */
 export function append(state: State, down: Servers, count: bigint): State | undefined {
   const last = lastSegment(state.chain);
   const copies = copiesOf(state, last, down);

@@ -46,10 +46,11 @@ type Renaming = readonly Servers[];
 /**
  * Visits every history within the bounds, and judges the rebuild after every possible disaster at each step.
  *
- * A history is a sequence of rounds, each with one reconfiguration. Each of the following counts as one fault, however
- * many servers it strikes: an append that some members miss, restoring an earlier register, replacing disks after
- * that, an outage during the round, and a client that dies before the activation. A history may also have one trim and one change of
- * the successor rule. Histories that differ only in the names of the servers are visited once.
+ * A history is a sequence of rounds, each with one reconfiguration. Each of the following counts as one
+ * fault, however many servers it strikes: an append that some members miss, restoring an earlier register,
+ * replacing disks after that, an outage during the round, and a client that dies before the activation. A
+ * history may also have one trim and one change of the successor rule. Histories that differ only in the
+ * names of the servers are visited once.
  */
 export function search(bounds: Bounds): SearchResult {
   const { servers, durability, nodesetSize } = bounds;

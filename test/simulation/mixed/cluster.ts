@@ -10,7 +10,9 @@ import type { Rng } from '../sim/rng.ts';
 import type { World } from '../sim/world.ts';
 import { expected, pause } from '../workload.ts';
 
-/** The cluster of a mixed history, with the operations that its steps share and the truth about its one log. */
+/**
+ * The cluster of a mixed history, with the operations that its steps share and the truth about its one log.
+ */
 export class MixedCluster {
   readonly world: World;
   readonly rng: Rng;
@@ -79,7 +81,9 @@ export class MixedCluster {
     }
   }
 
-  /** Runs a new client without a cached chain. It may be refused, and is sometimes killed if `mayDie` is set. */
+  /**
+   * Runs a new client without a cached chain. It may be refused, and is sometimes killed if `mayDie` is set.
+   */
   async asClient(work: (client: VirtualLog) => Promise<unknown>, { mayDie = false } = {}): Promise<void> {
     const { world, log, metaStore, rng } = this;
     const process = world.process('client');
@@ -139,7 +143,10 @@ export class MixedCluster {
     };
   }
 
-  /** Drops the entries that the register has trimmed. Another side of a fork keeps its entries at those positions. */
+  /**
+   * Drops the entries that the register has trimmed. Another side of a fork keeps its entries at those
+   * positions.
+   */
   private forgetTrimmed(): void {
     const { trimPoint, segments } = this.chain();
     if (trimPoint === 0n) return;

@@ -16,8 +16,8 @@ import type { MixedCluster } from './cluster.ts';
 const SHARE = 0.5;
 
 /**
- * Ends a mixed history with one more disaster, and checks that the operator is led out of it. This needs a cluster that is
- * otherwise sound, because advice cannot end well while earlier problems remain.
+ * Ends a mixed history with one more disaster, and checks that the operator is led out of it. This needs a
+ * cluster that is otherwise sound, because advice cannot end well while earlier problems remain.
  */
 export async function endWithDisaster(cluster: MixedCluster): Promise<void> {
   const { world, rng } = cluster;
@@ -105,7 +105,10 @@ class Operator {
   }
 }
 
-/** A member of the ensemble is restarted without its peers, and a client appends on each side before it rejoins. */
+/**
+ * A member of the ensemble is restarted without its peers, and a client appends on each side before it
+ * rejoins.
+ */
 async function splitEnsemble(operator: Operator): Promise<void> {
   const { cluster, ops } = operator;
   const { ensemble } = cluster.world;
@@ -129,7 +132,10 @@ async function splitEnsemble(operator: Operator): Promise<void> {
   await operator.append('rejoined', 1);
 }
 
-/** The stores of the last loglet are restored from a copy that lacks backed-up entries. A client may then reuse them. */
+/**
+ * The stores of the last loglet are restored from a copy that lacks backed-up entries. A client may then
+ * reuse them.
+ */
 async function restoreOlderCopy(operator: Operator): Promise<void> {
   const { cluster, ops, archive } = operator;
   const { rng, log } = cluster;

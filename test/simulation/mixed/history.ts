@@ -16,8 +16,9 @@ import { acceptLoss, rebuild, retireSome } from './recoveries.ts';
 type Step = (cluster: MixedCluster) => Promise<void>;
 
 /**
- * Runs a random sequence of steps on one log, one step at a time, and then plans rebuilds. Any step may follow any
- * other, so a history combines changes of kind, trims, new disks, rollbacks and earlier recoveries.
+ * Runs a random sequence of steps on one log, one step at a time, and then plans rebuilds. Any step may
+ * follow any other, so a history combines changes of kind, trims, new disks, rollbacks and earlier
+ * recoveries.
  */
 export async function liveThroughMixedHistory(world: World): Promise<RunRecord> {
   const [log] = world.logIds;
@@ -67,7 +68,9 @@ function drawRequest(cluster: MixedCluster): SuccessorRequest {
   return rng.chance(0.1) ? { kind: 'striped', stripes: 2, servers } : { kind: 'native', servers };
 }
 
-/** Some members of the last loglet miss a reconfiguration. They may hold entries that were never acknowledged. */
+/**
+ * Some members of the last loglet miss a reconfiguration. They may hold entries that were never acknowledged.
+ */
 async function failOver(cluster: MixedCluster): Promise<void> {
   const { rng } = cluster;
   const before = members(cluster);
@@ -110,7 +113,10 @@ async function collectOrphans(cluster: MixedCluster): Promise<void> {
     );
 }
 
-/** The log continues for a while. Then the register, and perhaps the repository, is put back to its earlier state. */
+/**
+ * The log continues for a while. Then the register, and perhaps the repository, is put back to its earlier
+ * state.
+ */
 async function rollBack(cluster: MixedCluster): Promise<void> {
   const { world, rng, log } = cluster;
   const copied = cluster.chain();
@@ -131,7 +137,8 @@ async function rollBack(cluster: MixedCluster): Promise<void> {
     await restoreRepository();
     cluster.isRepositoryRolledBack = true;
   }
-  // The log can fork unnoticed only while the servers that know of the newer loglets are down or have new disks.
+  // The log can fork unnoticed only while the servers that know of the newer loglets are down or have new
+  // disks.
   await cluster.setDown([]);
   const truth = cluster.truth();
   const newer = truth.loglets[known]?.logletId;
@@ -146,7 +153,10 @@ async function rollBack(cluster: MixedCluster): Promise<void> {
   if (rng.chance(0.3)) await collectOrphans(cluster);
 }
 
-/** Each trim raises the version of a restored register, until its snapshots no longer collide with the stored ones. */
+/**
+ * Each trim raises the version of a restored register, until its snapshots no longer collide with the stored
+ * ones.
+ */
 async function overtakeSnapshots(cluster: MixedCluster): Promise<void> {
   const { world } = cluster;
   const rng = world.rng('overtake');

@@ -3,9 +3,9 @@ import { separateStripes } from '../../../src/core/stripes.ts';
 import type { MixedCluster } from './cluster.ts';
 
 /**
- * Models a client of a release up to 3c403f12, which cannot parse a nodeset with separate stripes. It reads the register,
- * seals the last loglet, and finds that loglet's descriptor in the replies. If it can parse the register but not the
- * descriptor, it has sealed a log that it cannot continue.
+ * Models a client of a release up to 3c403f12, which cannot parse a nodeset with separate stripes. It reads
+ * the register, seals the last loglet, and finds that loglet's descriptor in the replies. If it can parse the
+ * register but not the descriptor, it has sealed a log that it cannot continue.
  */
 export function checkOldClient(cluster: MixedCluster): void {
   const { world } = cluster;

@@ -10,8 +10,8 @@ import type { MixedCluster } from './cluster.ts';
 const DISASTERS = 12;
 
 /**
- * Plans a rebuild for several disasters that could strike now. Planning changes nothing, so all of them start from one
- * observation of the whole cluster, in which some servers are then unreachable or have a new disk.
+ * Plans a rebuild for several disasters that could strike now. Planning changes nothing, so all of them start
+ * from one observation of the whole cluster, in which some servers are then unreachable or have a new disk.
  */
 export async function planForDisasters(cluster: MixedCluster): Promise<void> {
   const { world, rng } = cluster;
@@ -38,7 +38,10 @@ export async function planForDisasters(cluster: MixedCluster): Promise<void> {
   }
 }
 
-/** Invariants 1 and 7: a proven plan omits an acknowledged entry only if the history broke a printed assumption. */
+/**
+ * Invariants 1 and 7: a proven plan omits an acknowledged entry only if the history broke a printed
+ * assumption.
+ */
 export function checkPlan(
   { world }: MixedCluster,
   truth: Truth,
@@ -53,7 +56,8 @@ export function checkPlan(
   const chain = log.segments.map(({ logletId }) => logletId.slice(-4)).join(' ');
   world.oracle.violate(
     '1 nothing acknowledged is missing (wrong proven)',
-    `the chain ${chain} is proven (${log.endProof}; ${servers}), but lacks position ${entry.position} of ${entry.logletId.slice(-4)}`,
+    `the chain ${chain} is proven (${log.endProof}; ${servers}), ` +
+      `but lacks position ${entry.position} of ${entry.logletId.slice(-4)}`,
   );
 }
 

@@ -9,7 +9,9 @@ import { checkPlan } from './plans.ts';
 
 /** The steps of a mixed history in which an operator consents to a risk. */
 
-/** One member falls behind, most of the others fail, and the operator ends the last loglet with the survivors. */
+/**
+ * One member falls behind, most of the others fail, and the operator ends the last loglet with the survivors.
+ */
 export async function acceptLoss(cluster: MixedCluster): Promise<void> {
   const { rng } = cluster;
   if (cluster.usable().length >= 2 * cluster.world.scenario.nodesetSize && rng.chance(0.6))
@@ -32,7 +34,10 @@ export async function acceptLoss(cluster: MixedCluster): Promise<void> {
   noteAcceptedLoss(cluster, before);
 }
 
-/** The MetaStore is lost while some servers are down. The operator rebuilds it, and accepts whatever the plan asks. */
+/**
+ * The MetaStore is lost while some servers are down. The operator rebuilds it, and accepts whatever the plan
+ * asks.
+ */
 export async function rebuild(cluster: MixedCluster): Promise<void> {
   const { world, rng, log } = cluster;
   await cluster.setDown(cluster.all().filter(() => rng.chance(0.25)));
@@ -52,7 +57,8 @@ export async function rebuild(cluster: MixedCluster): Promise<void> {
   const [applied] = (recovery.fencedPlan ?? recovery.plan)?.logs ?? [];
   if (applied === undefined || world.oracle.registerAt(into, log) === undefined) return;
   cluster.metaStore = into;
-  // This plan has been judged, and its decision is final. Later plans are not expected to bring the entries back.
+  // This plan has been judged, and its decision is final. Later plans are not expected to bring the entries
+  // back.
   const omitted = findOmitted(cluster.entries, { ...applied, loss: { lost: [], possiblyLost: [] } });
   cluster.entries = cluster.entries.filter((entry) => !omitted.includes(entry));
   const tip = applied.chain?.segments.at(-1)?.logletId;
@@ -72,7 +78,10 @@ export async function retireSome(cluster: MixedCluster): Promise<void> {
   });
 }
 
-/** An accepted loss gives up only the entries that no surviving member holds. Their positions are never used again. */
+/**
+ * An accepted loss gives up only the entries that no surviving member holds. Their positions are never used
+ * again.
+ */
 function noteAcceptedLoss(cluster: MixedCluster, before: Chain): void {
   const { world } = cluster;
   const { logletId, nodeset, loss } = lastSegment(cluster.chain());
@@ -88,7 +97,8 @@ function noteAcceptedLoss(cluster: MixedCluster, before: Chain): void {
     if (held !== undefined)
       world.oracle.violate(
         'an accepted loss gives up only what is lost',
-        `the log ends at ${loss.from}, but ${serverId} answered and holds the acknowledged position ${held.position}`,
+        `the log ends at ${loss.from}, ` +
+          `but ${serverId} answered and holds the acknowledged position ${held.position}`,
       );
   }
 }

@@ -4,8 +4,8 @@ import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 
 /**
- * Whether the disk of any server that is not retired, running or not, holds the entry with a matching checksum. With
- * `rottenToo`, a corrupt copy also counts.
+ * Whether the disk of any server that is not retired, running or not, holds the entry with a matching
+ * checksum. With `rottenToo`, a corrupt copy also counts.
  */
 export function soundCopyExists(
   servers: readonly MemoryLogServer[],

@@ -3,9 +3,9 @@ import type { LogletId } from '../../../src/core/ids.ts';
 import type { World } from '../sim/world.ts';
 
 /**
- * Marks the entries that were lost with forgotten loglets. These include the entries of such a loglet, and any entries
- * before its start that no sequencer had acknowledged. The unacknowledged entries were in the log only because the
- * reconfiguration that created the loglet kept them.
+ * Marks the entries that were lost with forgotten loglets. These include the entries of such a loglet, and
+ * any entries before its start that no sequencer had acknowledged. The unacknowledged entries were in the log
+ * only because the reconfiguration that created the loglet kept them.
  */
 export function forget(world: World, caches: Iterable<Chain>): void {
   const { oracle } = world;
@@ -27,9 +27,9 @@ export function forget(world: World, caches: Iterable<Chain>): void {
 }
 
 /**
- * Returns the loglets that were once in a register but are no longer named by any disk, available cache or repository.
- * Without them, no evidence can distinguish a restored old register from the latest one, so the log continues from the
- * old register.
+ * Returns the loglets that were once in a register but are no longer named by any disk, available cache or
+ * repository. Without them, no evidence can distinguish a restored old register from the latest one, so the
+ * log continues from the old register.
  */
 function forgottenLoglets(world: World, caches: Iterable<Chain>): Set<LogletId> {
   const { snapshots, repositoryGone } = world.scenario;

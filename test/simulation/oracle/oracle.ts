@@ -72,8 +72,8 @@ export interface LogletTruth {
 }
 
 /**
- * Observes the system from outside and records what really happened: every disk write, every response that a server
- * sent (whether or not it arrived), and every register update.
+ * Observes the system from outside and records what really happened: every disk write, every response that a
+ * server sent (whether or not it arrived), and every register update.
  */
 export class Oracle {
   readonly acked: Acked[] = [];
@@ -83,7 +83,10 @@ export class Oracle {
   readonly installed: InstalledChain[] = [];
   readonly tails: TailClaim[] = [];
   readonly points: ShownPoint[] = [];
-  /** For each payload, the last position of each log that its writer had read or had been told of before writing it. */
+  /**
+   * For each payload, the last position of each log that its writer had read or had been told of before
+   * writing it.
+   */
   readonly seenBefore = new Map<string, ReadonlyMap<LogId, Position>>();
   readonly loglets = new Map<LogletId, LogletTruth>();
   /** When each key was first written to the repository. */
@@ -134,8 +137,8 @@ export class Oracle {
     this.acked.push({ logId, position, payload, at, ...(from && { logletId: from.logletId }) });
     const tail = this.#ackedTail.get(logId) ?? 0n;
     if (position >= tail) this.#ackedTail.set(logId, position + 1n);
-    // A trim may remove a position that was determined but not yet acknowledged. It must not remove a position that did
-    // not exist yet.
+    // A trim may remove a position that was determined but not yet acknowledged. It must not remove a
+    // position that did not exist yet.
     if (from !== undefined && position < from.trimPoint)
       this.violate(
         '9 nothing is born trimmed',
@@ -143,7 +146,10 @@ export class Oracle {
       );
   }
 
-  /** Records one stripe's acknowledgement. Returns the whole batch once every stripe has acknowledged its part. */
+  /**
+   * Records one stripe's acknowledgement. Returns the whole batch once every stripe has acknowledged its
+   * part.
+   */
   ackPart(logletId: LogletId, { stripe, from, count }: StripePart, own: readonly Uint8Array[]): Uint8Array[] {
     const descriptor = this.loglets.get(logletId)?.descriptor;
     const stripes = descriptor?.sequencer.stripes?.length;
@@ -186,8 +192,8 @@ export class Oracle {
   }
 
   /**
-   * Whether a trim had removed the position by the time `before`. A trim point written by a recovery does not count as
-   * a trim.
+   * Whether a trim had removed the position by the time `before`. A trim point written by a recovery does not
+   * count as a trim.
    */
   wasTrimmed(logletId: LogletId, position: Position, before: number): boolean {
     return this.installed.some(({ metaStore, chain, at }, index) => {
@@ -205,8 +211,8 @@ export class Oracle {
   }
 
   /**
-   * The trim point in the newest register of the loglet's log. A recovery that lost the end of the log may have lost
-   * its trim point too.
+   * The trim point in the newest register of the loglet's log. A recovery that lost the end of the log may
+   * have lost its trim point too.
    */
   trimPointOf(logletId: LogletId): Position {
     const log = this.loglets.get(logletId)?.descriptor.logId;

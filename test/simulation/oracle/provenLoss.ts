@@ -4,8 +4,8 @@ import type { LogletId, Position, StoreId } from '../../../src/core/ids.ts';
 
 /**
  * Judges a proven plan against the true history of a log that may have forked. The plan must contain every
- * acknowledged entry or report its loss. A missing entry is excused only if the plan printed the very assumption that
- * the history broke. The random histories and the exhaustive search share this judge.
+ * acknowledged entry or report its loss. A missing entry is excused only if the plan printed the very
+ * assumption that the history broke. The random histories and the exhaustive search share this judge.
  */
 export interface Truth {
   /** Every loglet that was ever installed, in the order of installation. */
@@ -61,7 +61,8 @@ export function findExcuse(truth: Truth, entry: TrueEntry, printed: Printed): st
   const fork = findFork(truth, entry.logletId, printed.plan.segments.at(-1)?.logletId);
   if (fork === undefined) return undefined;
   const { common, hidden, visible, home, unseen } = fork;
-  // The rebuild took one of these loglets for the end of the log: the common one, or a later one that it saw and dropped.
+  // The rebuild took one of these loglets for the end of the log: the common one, or a later one that it saw
+  // and dropped.
   const ends = [common, ...unseen.filter((one) => one !== home && isHeld(one, printed.observation))];
   const namesHome = (text: string) => home.nodeset.every(({ serverId }) => wordsOf(text).has(serverId));
   const namesSome = (text: string) => home.nodeset.some(({ serverId }) => wordsOf(text).has(serverId));
@@ -82,8 +83,8 @@ export function findExcuse(truth: Truth, entry: TrueEntry, printed: Printed): st
 }
 
 /**
- * Finds the last loglet that the entry's side and the plan's chain share, and the first loglet of each side after it.
- * `home` is the loglet that holds the entry.
+ * Finds the last loglet that the entry's side and the plan's chain share, and the first loglet of each side
+ * after it. `home` is the loglet that holds the entry.
  */
 function findFork({ loglets }: Truth, ofEntry: LogletId, tip: LogletId | undefined) {
   const lineage = (id: LogletId | undefined): TrueLoglet[] => {

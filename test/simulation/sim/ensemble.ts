@@ -45,9 +45,9 @@ export class SimEnsemble implements Ensemble {
   }
 
   /**
-   * Restarts one member without its peers, in the given mode. Like a real session, the clients refuse every call if the
-   * members' modes show a split. They reach that member until the returned function moves them to the majority, which
-   * has none of its writes.
+   * Restarts one member without its peers, in the given mode. Like a real session, the clients refuse every
+   * call if the members' modes show a split. They reach that member until the returned function moves them to
+   * the majority, which has none of its writes.
    */
   split(mode: 'standalone' | 'leader'): () => void {
     const members = [mode, 'leader', 'follower'].map((one, at) => ({ address: `zk${at}:2181`, mode: one }));

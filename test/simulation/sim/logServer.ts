@@ -112,8 +112,8 @@ export function logServerSeenBy(
 }
 
 /**
- * Records which servers confirmed the seal to the process, because the process must complete exactly the copies on
- * those servers.
+ * Records which servers confirmed the seal to the process, because the process must complete exactly the
+ * copies on those servers.
  */
 async function noted(
   sealing: Promise<SealedLoglet[]>,
@@ -132,8 +132,8 @@ async function noted(
 }
 
 /**
- * Records a failure to inspect, read or repair a copy. After such a failure the process is not required to complete the
- * copies, because it reports the problem itself.
+ * Records a failure to inspect, read or repair a copy. After such a failure the process is not required to
+ * complete the copies, because it reports the problem itself.
  */
 async function troubling<T extends object>(
   calling: Promise<T>,
@@ -151,7 +151,8 @@ async function troubling<T extends object>(
 }
 
 /**
- * Fetches the inventory in one message and streams it. An interrupted stream throws, as the port's contract requires.
+ * Fetches the inventory in one message and streams it. An interrupted stream throws, as the port's contract
+ * requires.
  */
 async function* inventory(
   { network, cutStreams }: { readonly network: Network; readonly cutStreams: () => boolean },

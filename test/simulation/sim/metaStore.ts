@@ -36,8 +36,8 @@ export class SimMetaStore {
       get: (logId) => call('get', () => registers.get(logId)),
       list: () => call('list', () => registers.list()),
       marks: () => call('marks', () => registers.marks()),
-      // A driver never retries a compare-and-set, but a delayed one may still arrive long after the caller has timed
-      // out.
+      // A driver never retries a compare-and-set, but a delayed one may still arrive long after the caller
+      // has timed out.
       compareAndSet: (logId, expected, chain) =>
         call(`compareAndSet ${chain.version}`, () => this.#set(from, logId, expected, chain), true),
       proveWritable: (logId) => call('proveWritable', () => registers.proveWritable(logId)),

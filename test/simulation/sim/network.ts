@@ -23,8 +23,8 @@ export interface Call {
 }
 
 /**
- * A network that loses, delays, duplicates and reorders requests and responses. Each direction of a link can be cut
- * separately.
+ * A network that loses, delays, duplicates and reorders requests and responses. Each direction of a link can
+ * be cut separately.
  */
 export class Network {
   weather: Weather = CALM;
@@ -76,9 +76,9 @@ export class Network {
   }
 
   /**
-   * Sends a request and waits for the response. The network reports `unavailable` only if the connection was refused,
-   * so that the request definitely had no effect. Any other missing response is `outcomeUnknown`, and the request may
-   * still be in flight.
+   * Sends a request and waits for the response. The network reports `unavailable` only if the connection was
+   * refused, so that the request definitely had no effect. Any other missing response is `outcomeUnknown`,
+   * and the request may still be in flight.
    */
   call<T>(from: SimProcess, to: string, call: Call, execute: () => Promise<T>): Promise<T> {
     const spent = from.spend();

@@ -1,6 +1,6 @@
 /**
- * A seeded random number generator (sfc32). Each part of a world has its own stream, so an extra draw in one part does
- * not affect the others.
+ * A seeded random number generator (sfc32). Each part of a world has its own stream, so an extra draw in one
+ * part does not affect the others.
  */
 export class Rng {
   #a: number;

@@ -15,9 +15,9 @@ export class Stuck extends Error {}
 const EPOCH = 1_700_000_000_000;
 
 /**
- * Controls time and the order of events in one simulated world. It lets all code run until it blocks, and then runs the
- * next event in (time, seeded rank) order. No real timer or I/O is involved, so a seed always produces the same
- * history.
+ * Controls time and the order of events in one simulated world. It lets all code run until it blocks, and
+ * then runs the next event in (time, seeded rank) order. No real timer or I/O is involved, so a seed always
+ * produces the same history.
  */
 export class Scheduler {
   readonly #rng: Rng;
@@ -125,8 +125,8 @@ function before(a: SimEvent, b: SimEvent): boolean {
 }
 
 /**
- * Resolves when all code is blocked on an event. This works because Node runs the tick only after the promise queue has
- * drained.
+ * Resolves when all code is blocked on an event. This works because Node runs the tick only after the promise
+ * queue has drained.
  */
 function everybodyWaits(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));

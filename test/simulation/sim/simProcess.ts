@@ -4,13 +4,14 @@ import { Rng, ulidAt, uuidFrom } from './rng.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /**
- * The effect of a call on its process: the process survives, dies after the call is sent, or dies without sending it.
+ * The effect of a call on its process: the process survives, dies after the call is sent, or dies without
+ * sending it.
  */
 export type Spent = 'lives' | 'diesAfter' | 'dead';
 
 /**
- * A simulated process that can be killed: a client, an operator's run or a server. After it dies, its calls never
- * return and its sleeps never end. From inside the process, this is equivalent to kill -9.
+ * A simulated process that can be killed: a client, an operator's run or a server. After it dies, its calls
+ * never return and its sleeps never end. From inside the process, this is equivalent to kill -9.
  */
 export class SimProcess {
   readonly name: string;
@@ -58,7 +59,10 @@ export class SimProcess {
     this.#die();
   }
 
-  /** Kills the process at its `calls`-th call from now. If `lastHappens` is set, that call still reaches its target. */
+  /**
+   * Kills the process at its `calls`-th call from now. If `lastHappens` is set, that call still reaches its
+   * target.
+   */
   killAtCall(calls: number, lastHappens: boolean): void {
     this.#left = calls;
     this.#lastHappens = lastHappens;

@@ -41,7 +41,10 @@ import { Story } from './story.ts';
 export const CLUSTER_ID = clusterId('00000000-0000-4000-8000-0000000000c1');
 const REPOSITORY_ID = '00000000-0000-4000-8000-0000000000f1';
 
-/** One simulated cluster: the production code running on the in-memory drivers, and the oracle that observes it. */
+/**
+ * One simulated cluster: the production code running on the in-memory drivers, and the oracle that observes
+ * it.
+ */
 export class World {
   readonly seed: number;
   readonly scenario: Scenario;
@@ -65,7 +68,10 @@ export class World {
   readonly operatorNames = new Set<string>();
   /** For each log, the error with which the final read failed, if any. */
   readonly finalErrors = new Map<LogId, DrError | undefined>();
-  /** The ranges that were reported to the final reader as lost. Other checkers verify that they really are lost. */
+  /**
+   * The ranges that were reported to the final reader as lost. Other checkers verify that they really are
+   * lost.
+   */
   readonly finalHoles = new Map<LogId, readonly { readonly from: Position; readonly to: Position }[]>();
   /** The export files for the discarded sides of forks, with the entries in each file. */
   readonly files = new Map<string, ReadonlySet<string>>();
@@ -157,8 +163,8 @@ export class World {
   }
 
   /**
-   * Protocol §3.1: every copy that answered the seal must hold all entries up to the tail before the successor is
-   * installed.
+   * Protocol §3.1: every copy that answered the seal must hold all entries up to the tail before the
+   * successor is installed.
    */
   #mustBeCompleted(chain: Chain, by: SimProcess): void {
     const [before, last] = chain.segments.slice(-2);
@@ -169,8 +175,8 @@ export class World {
       id,
       held: this.#disk(id)?.loglets.get(before.logletId),
     }));
-    // If no copy that answered is complete, the others cannot be completed from it. That is a loss, which the plan must
-    // report.
+    // If no copy that answered is complete, the others cannot be completed from it. That is a loss, which the
+    // plan must report.
     const whole = copies.flatMap(({ held }) =>
       held && held.localTail >= last.start ? [held.stripe?.index] : [],
     );
@@ -178,7 +184,8 @@ export class World {
       if (held !== undefined && held.localTail < last.start && whole.includes(held.stripe?.index))
         this.oracle.violate(
           'every copy that was sealed is completed',
-          `${id} answered the seal of ${before.logletId} and holds it up to ${held.localTail}; ${by.name} installed a successor from ${last.start}`,
+          `${id} answered the seal of ${before.logletId} and holds it up to ${held.localTail}; ` +
+            `${by.name} installed a successor from ${last.start}`,
         );
     }
   }
@@ -312,8 +319,8 @@ export class World {
   }
 
   /**
-   * Returns the time at which an accident (never a trim) destroyed the last copy of an entry. Returns undefined if a
-   * copy that was in flight at that time has arrived since.
+   * Returns the time at which an accident (never a trim) destroyed the last copy of an entry. Returns
+   * undefined if a copy that was in flight at that time has arrived since.
    */
   destroyedAt(logletId: LogletId, position: Position): number | undefined {
     const at = this.#lost.get(`${logletId}/${position}`);
@@ -373,8 +380,8 @@ export class World {
   }
 
   /**
-   * If there are several control planes, the register of the latest recovery counts. An older register may still list
-   * data that was given up.
+   * If there are several control planes, the register of the latest recovery counts. An older register may
+   * still list data that was given up.
    */
   #chainInForce(log: LogId): Chain | undefined {
     const chains = [...this.metaStores.keys()].flatMap((name) => this.oracle.registerAt(name, log) ?? []);

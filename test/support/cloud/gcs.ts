@@ -18,8 +18,9 @@ interface Stored {
 type Reply = readonly [status: number, body?: object | string | Buffer];
 
 /**
- * A stand-in for the part of Google Cloud Storage's JSON API that the repository uses, written from the API reference.
- * It also serves the token exchange, so the SDK authenticates as it does with workload identity federation.
+ * A stand-in for the part of Google Cloud Storage's JSON API that the repository uses, written from the API
+ * reference. It also serves the token exchange, so the SDK authenticates as it does with workload identity
+ * federation.
  */
 export async function startGcs(): Promise<CloudService> {
   const buckets = new Map<string, Map<string, Stored>>();
@@ -82,7 +83,8 @@ function answer(buckets: Map<string, Map<string, Stored>>, request: IncomingMess
     /^(?:\/upload)?\/storage\/v1\/b\/([^/]+)\/o(?:\/(.+))?$/.exec(pathname) ?? [];
   const objects = buckets.get(bucket);
   const isDownload = query.get('alt') === 'media';
-  // A download gets plain text instead of JSON. This text does not say whether the bucket or the object is missing.
+  // A download gets plain text instead of JSON. This text does not say whether the bucket or the object is
+  // missing.
   if (objects === undefined)
     return isDownload ? [404, 'Not Found'] : failure(404, 'notFound', 'The specified bucket does not exist.');
   if (encoded === undefined)

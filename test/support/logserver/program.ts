@@ -4,8 +4,8 @@ import { startLogServer } from '../../../src/log/server/server.ts';
 import { systemClock, systemRandom } from '../../../src/system/machine.ts';
 
 /**
- * Runs a LogServer as a process: `node program.js DATA_DIR SERVER_ID CLUSTER_ID`. It prints its address and pid, and
- * stops on SIGTERM.
+ * Runs a LogServer as a process: `node program.js DATA_DIR SERVER_ID CLUSTER_ID`. It prints its address and
+ * pid, and stops on SIGTERM.
  */
 const [, , dataDir = '', id = '', cluster = ''] = process.argv;
 const server = await startLogServer({

@@ -1,8 +1,13 @@
 /** The activity of a LogServer as traced by `strace -f`, in the order in which the system calls returned. */
 export interface Trace {
-  /** The replies to requests, each with the number of commits that were complete when it was written to its socket. */
+  /**
+   * The replies to requests, each with the number of commits that were complete when it was written to its
+   * socket.
+   */
   readonly replies: readonly { readonly text: string; readonly commits: number }[];
-  /** The replies that were written while the store had unflushed data, or before its root page was durable. */
+  /**
+   * The replies that were written while the store had unflushed data, or before its root page was durable.
+   */
   readonly unflushed: readonly string[];
 }
 
@@ -12,8 +17,9 @@ interface Call {
 }
 
 /**
- * An LMDB commit writes pages to the data file, calls `fdatasync`, and then writes the root page through a descriptor
- * that was opened with O_DSYNC. The server must not reply between the first page and the root page.
+ * An LMDB commit writes pages to the data file, calls `fdatasync`, and then writes the root page through a
+ * descriptor that was opened with O_DSYNC. The server must not reply between the first page and the root
+ * page.
  */
 export function readTrace(text: string): Trace {
   const data = new Set<string>();
@@ -27,8 +33,8 @@ export function readTrace(text: string): Trace {
     if (name === 'openat' && args.includes('data.mdb"')) {
       const opened = / = (\d+)$/.exec(args)?.[1] ?? '';
       if (args.includes('O_DSYNC')) durable.add(opened);
-      // Ignore descriptors that are opened for appending. They are used only to extend the file with unreferenced
-      // zeros.
+      // Ignore descriptors that are opened for appending. They are used only to extend the file with
+      // unreferenced zeros.
       else if (!args.includes('O_APPEND')) data.add(opened);
     } else if (name === 'fdatasync' && data.has(fd) && dirty === 'written') dirty = 'flushed';
     else if (name.includes('write') && durable.has(fd)) {
@@ -45,8 +51,8 @@ export function readTrace(text: string): Trace {
 }
 
 /**
- * If another thread interrupts a call, strace lists the call in two pieces, `unfinished` and `resumed`. This function
- * joins them.
+ * If another thread interrupts a call, strace lists the call in two pieces, `unfinished` and `resumed`. This
+ * function joins them.
  */
 function* endedCalls(text: string): Iterable<Call> {
   const begun = new Map<string, Call>();

@@ -18,8 +18,8 @@ export interface MemoryLogServerOptions
 }
 
 /**
- * An in-process LogServer: the production node on an in-memory disk. `kill` simulates kill -9, `restart` starts a new
- * process on the same disk, and `wipe` replaces the disk with a new one.
+ * An in-process LogServer: the production node on an in-memory disk. `kill` simulates kill -9, `restart`
+ * starts a new process on the same disk, and `wipe` replaces the disk with a new one.
  */
 export class MemoryLogServer implements LogServer {
   readonly serverId: ServerId;
@@ -80,8 +80,8 @@ export class MemoryLogServer implements LogServer {
   }
 
   /**
-   * Kills the server and gives it a newly formatted disk. The disk has no generation, so it must be admitted after
-   * `restart`.
+   * Kills the server and gives it a newly formatted disk. The disk has no generation, so it must be admitted
+   * after `restart`.
    */
   wipe(): void {
     this.kill();

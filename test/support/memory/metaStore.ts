@@ -5,7 +5,8 @@ import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../../
 import { holds, indexAfter } from '../../../src/log/metastore/sameCluster.ts';
 
 /**
- * An in-memory MetaStore. `lose` simulates the disaster: all registers disappear, and the empty store keeps running.
+ * An in-memory MetaStore. `lose` simulates the disaster: all registers disappear, and the empty store keeps
+ * running.
  */
 export class MemoryMetaStore implements MetaStore {
   readonly description = { kind: 'memory', endpoints: [] };

@@ -8,9 +8,11 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   RESTORE_UNFINISHED:
     'A restore to a restore point was interrupted. Run the same `restore --to` command again to resume it.',
   ENSEMBLE_SPLIT:
-    'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. Clients do not use the ensemble until its members have rejoined.',
+    'A member of the ensemble for ZooKeeper loglets runs standalone, or two members lead. ' +
+    'Clients do not use the ensemble until its members have rejoined.',
   METASTORE_SPLIT:
-    "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to none of them until the outdated members are stopped or removed from the configuration.",
+    "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters. vlog-dr writes to " +
+    'none of them until the outdated members are stopped or removed from the configuration.',
   CLUSTER_REPLACED:
     'A standby was promoted in place of the configured cluster, whose nodes must stay stopped.',
   PROMOTION_UNFINISHED: 'The promotion of a standby has begun, and has not finished.',
@@ -25,11 +27,13 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   ENTRIES_ONLY_IN_REPOSITORY:
     'The MetaStore and all disks are empty, and the repository holds entries that no restore point covers.',
   NODES_NOT_EMPTY:
-    'Restate nodes hold data that must be moved aside before a restore, such as a cluster that they provisioned themselves.',
+    'Restate nodes hold data that must be moved aside before a restore, ' +
+    'such as a cluster that they provisioned themselves.',
   RESTORE_AVAILABLE:
     'The cluster is unused, and the repository holds the data of an earlier cluster with the same name.',
   METASTORE_ACCESS_FAILED:
-    "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. Do not rebuild it.",
+    "The MetaStore rejects this machine's credentials, or the TLS handshake with it fails. " +
+    'Do not rebuild it.',
   FORK: 'Two control planes wrote different chains for one log. Change nothing on either side.',
   CONTRADICTION: "The servers' data contradicts the chain.",
   METASTORE_LOST: "A log's register is empty, but the log exists. Do not create the log again.",
@@ -37,14 +41,18 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   REGISTER_UNREADABLE: "A log's register exists but cannot be read.",
   METASTORE_UNREACHABLE: 'The MetaStore does not respond. Running clients can still append.',
   TAIL_WENT_BACK:
-    'The last loglet ends below a position that was backed up or trimmed, so its stores have lost committed entries. The next append would reuse a position.',
+    'The last loglet ends below a position that was backed up or trimmed, ' +
+    'so its stores have lost committed entries. The next append would reuse a position.',
   BACKUP_DIFFERS:
-    'The repository and the servers hold different entries at the same position of a loglet. The segment is not backed up until you export and dismiss the old entries.',
+    'The repository and the servers hold different entries at the same position of a loglet. ' +
+    'The segment is not backed up until you export and dismiss the old entries.',
   POSITIONS_REUSED:
-    'The repository or a server holds committed entries beyond the end of a segment, and the log has continued without them. It is a warning if a loss was accepted there.',
+    'The repository or a server holds committed entries beyond the end of a segment, ' +
+    'and the log has continued without them. It is a warning if a loss was accepted there.',
   SEGMENT_LOST: 'No server has some positions. A backup of the entries or an old disk may still have them.',
   LOGLET_UNSEALABLE:
-    'The end of a log is unknown, because unreachable servers could hold the only copies of acknowledged entries.',
+    'The end of a log is unknown, ' +
+    'because unreachable servers could hold the only copies of acknowledged entries.',
   SEGMENT_UNREADABLE: 'Only unreachable servers may have some positions. Do not wipe those servers.',
   WRONG_REPOSITORY: 'The repository that a log requires is missing, so the log cannot be reconfigured.',
   LOG_STUCK_SEALED: 'The last loglet is sealed and has no successor. No entry is lost.',
@@ -55,15 +63,21 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: an interrupted restore point is blocking new segments. Run `vlog-dr restore-point release`.',
   PARTITION_UNUSABLE: 'Restate: a partition answers no calls, although its log accepts records.',
   STORAGE_FAILED:
-    'Restate: a node responds, but its log-server has stopped storing records after a write error. Fix its disk, and run `vlog-dr repair --restart NODE`.',
+    'Restate: a node responds, but its log-server has stopped storing records after a write error. ' +
+    'Fix its disk, and run `vlog-dr repair --restart NODE`.',
   PARTITION_UNDER_REPLICATED:
     'Restate: a partition has fewer replicas that keep up with its log than the cluster asks for.',
   ARCHIVE_GAP:
-    'Restate: records were trimmed or lost before the follower archived them, so a range of moments cannot be restored. It becomes `info` a day after a new base has closed the gap.',
+    'Restate: records were trimmed or lost before the follower archived them, so a range of moments ' +
+    'cannot be restored. It becomes `info` a day after a new base has closed the gap.',
   LOG_ROLLED_BACK:
-    'Restate: a log no longer has records that were archived, because a volume was replaced by an older copy, or because of a restore or an accepted loss. The earlier moments can still be restored. It becomes `info` after a day.',
+    'Restate: a log no longer has records that were archived, ' +
+    'because a volume was replaced by an older copy, or because of a restore or an accepted loss. ' +
+    'The earlier moments can still be restored. It becomes `info` after a day.',
   ARCHIVE_BEHIND:
-    'Restate: the record archive is more than a minute behind the cluster. Start `vlog-dr backup --follow --data`, or read its alarms. If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
+    'Restate: the record archive is more than a minute behind the cluster. ' +
+    'Start `vlog-dr backup --follow --data`, or read its alarms. ' +
+    'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
   ARCHIVE_DAMAGED:
     'Restate: an object of the record archive is damaged or missing. Run `vlog-dr backups verify --data`.',
   RESTORE_POINT_DAMAGED: 'An object that the newest restore point needs is missing or damaged.',
@@ -72,15 +86,21 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   ARCHIVE_WITHOUT_BASE:
     'Restate: no base precedes the newest archived records, so they cannot be restored yet.',
   PARTITION_SNAPSHOT_MISSING:
-    'Restate: the newest snapshot of a partition is absent, incomplete, or older than the trim point of its log. Run `vlog-dr repair`.',
+    'Restate: the newest snapshot of a partition is absent, incomplete, ' +
+    'or older than the trim point of its log. Run `vlog-dr repair`.',
   REPLICATION_TOO_LOW:
-    "New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. On Restate, the measure is the nodes' `default-replication`; run `vlog-dr repair --replication COPIES`.",
+    'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. ' +
+    "On Restate, the measure is the nodes' `default-replication`; " +
+    'run `vlog-dr repair --replication COPIES`.',
   PARTITION_SNAPSHOTS_UNCHECKED:
-    'Restate: the partition snapshots were not examined, because `partitionSnapshots` is not configured or cannot be read.',
+    'Restate: the partition snapshots were not examined, ' +
+    'because `partitionSnapshots` is not configured or cannot be read.',
   LOG_NOT_EXAMINED:
-    'Restate: a log uses a loglet that is not replicated, such as the local one. vlog-dr cannot examine or recover its records.',
+    'Restate: a log uses a loglet that is not replicated, such as the local one. ' +
+    'vlog-dr cannot examine or recover its records.',
   NODES_MOVED:
-    'Restate: the nodes answer at new addresses, and the members of the built-in metadata store look for each other at the old ones.',
+    'Restate: the nodes answer at new addresses, ' +
+    'and the members of the built-in metadata store look for each other at the old ones.',
   ADDRESS_OUTDATED: 'Restate: the configuration lists the address of a node that has moved or was removed.',
   SERVER_UNREACHABLE_FROM_HERE:
     'A server takes part in the cluster, but this machine cannot reach it. Do not declare it lost.',
@@ -105,14 +125,17 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   SERVER_STALE: 'A server missed a recovery, so an old control plane could still use it.',
   SERVER_UNADMITTED: 'A server has a new, empty store, and refuses all requests until it is admitted.',
   GIVEN_UP_SERVED:
-    'A server has returned with entries whose loss was accepted, and still serves them to clients with an older chain.',
+    'A server has returned with entries whose loss was accepted, ' +
+    'and still serves them to clients with an older chain.',
   DISK_FILLING: "A server's disk is full or nearly full, or a write to it has failed.",
   WRONG_CLUSTER:
-    'A server at a configured address belongs to a different cluster. No plan is applied to a native cluster until that is corrected.',
+    'A server at a configured address belongs to a different cluster. ' +
+    'No plan is applied to a native cluster until that is corrected.',
   SEGMENT_UNDER_REPLICATED: 'A sealed segment has too few complete copies.',
   RECOVERY_NOT_VERIFIED: 'A rebuilt log has not been read back yet. Trimming is disabled until then.',
   REGISTER_FILLING:
-    "A log's chain takes more than half of the size that the MetaStore accepts. It is critical once the chain has no room for another segment.",
+    "A log's chain takes more than half of the size that the MetaStore accepts. " +
+    'It is critical once the chain has no room for another segment.',
   METASTORE_FILLING: 'The MetaStore is full or nearly full. Once it is full, no log can be reconfigured.',
   METASTORE_DEGRADED: 'The MetaStore works, but some of its members or requests are failing.',
   SNAPSHOT_BROKEN: 'A snapshot in the repository is damaged.',
@@ -126,7 +149,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   LOSS_RECORDED: 'A loss was accepted in this log, so acknowledged entries may be missing.',
   ORPHAN: 'A loglet was created but never used.',
   ABANDONED:
-    'A recovery left a loglet out of the chain. If it holds acknowledged entries, `log export` reads them and `log dismiss` ends the warning.',
+    'A recovery left a loglet out of the chain. ' +
+    'If it holds acknowledged entries, `log export` reads them and `log dismiss` ends the warning.',
 };
 
 const INTRODUCTION = `\`vlog-dr assess\` reports each problem as a finding with a permanent code, which scripts and [playbooks](../playbooks.md) can rely on.

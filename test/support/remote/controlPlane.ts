@@ -9,7 +9,9 @@ import { freePort, output, REMOTE_BIN, startServer, stopServer, succeeds } from 
 
 const CONTROLLERS = ['statefulset', 'deployment', 'replicaset', 'serviceaccount'];
 
-/** A real etcd, kube-apiserver and kube-controller-manager on loopback. It has no scheduler and no kubelet. */
+/**
+ * A real etcd, kube-apiserver and kube-controller-manager on loopback. It has no scheduler and no kubelet.
+ */
 export class ControlPlane {
   readonly dir: string;
   /** The administrator's kubeconfig. */

@@ -36,9 +36,10 @@ interface Container {
 }
 
 /**
- * Stands in for the scheduler and a kubelet. It runs the first container of each pod as a real process, in its own root
- * directory with the pod's volumes and host names, and serves the exec and port-forward streams of the API server.
- * Like a kubelet, it restarts containers, and gives a deleted pod a terminal phase once its process has exited.
+ * Stands in for the scheduler and a kubelet. It runs the first container of each pod as a real process, in
+ * its own root directory with the pod's volumes and host names, and serves the exec and port-forward streams
+ * of the API server. Like a kubelet, it restarts containers, and gives a deleted pod a terminal phase once
+ * its process has exited.
  */
 export class TestKubelet {
   /** The ports that were forwarded, as `pod:port`. */

@@ -4,8 +4,9 @@ import { IMAGE, PULL_SECRET, TOLERATION } from './kubelet.ts';
 export const PODS = ['restate-0', 'restate-1', 'restate-2'];
 
 /**
- * The objects that matter to vlog-dr, as Restate's operator or its Helm chart lays them out. The operator sets the base
- * directory, calls the fabric port `metrics`, and closes the network. The chart relies on Restate's default directory.
+ * The objects that matter to vlog-dr, as Restate's operator or its Helm chart lays them out. The operator
+ * sets the base directory, calls the fabric port `metrics`, and closes the network. The chart relies on
+ * Restate's default directory.
  */
 export function restateObjects(namespace: string, layout: 'operator' | 'chart'): object[] {
   const isOperator = layout === 'operator';

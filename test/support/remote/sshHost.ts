@@ -13,8 +13,9 @@ export const HOST = 'test-host';
 export const LOST_HOST = 'lost-host';
 
 /**
- * A machine that is reached over ssh: a real sshd on loopback with its own keys, and a real `systemd --user`. They share
- * a private mount namespace with their own /run and /mnt, so the paths below /mnt do not exist for the code under test.
+ * A machine that is reached over ssh: a real sshd on loopback with its own keys, and a real `systemd --user`.
+ * They share a private mount namespace with their own /run and /mnt, so the paths below /mnt do not exist for
+ * the code under test.
  */
 export class SshHost {
   readonly dir: string;
@@ -45,7 +46,10 @@ export class SshHost {
 
   /** Installs a unit that is restarted whenever it exits, as production units are. */
   async addUnit(name: string, command: readonly string[]): Promise<void> {
-    const unit = `[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=${shellText(command)}\nRestart=always\nRestartSec=100ms\nTimeoutStopSec=20\nStandardOutput=append:${join(this.dir, 'log')}\n`;
+    const unit =
+      '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=' +
+      `${shellText(command)}\nRestart=always\nRestartSec=100ms\nTimeoutStopSec=20\nStandardOutput=append:` +
+      `${join(this.dir, 'log')}\n`;
     await writeFile(join(this.dir, 'units', `${name}.service`), unit);
   }
 

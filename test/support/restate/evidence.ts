@@ -43,8 +43,8 @@ export function segment(logId: number, index: number, base: bigint): Segment {
 }
 
 /**
- * Parses one server's state of a segment. For example, `sealed 100/90` is a sealed copy with local tail 100 and global
- * tail 90.
+ * Parses one server's state of a segment. For example, `sealed 100/90` is a sealed copy with local tail 100
+ * and global tail 90.
  */
 export function copy(logId: number, index: number, told: string): ScatteredCopy {
   const [, state, local, global, trim] = /^(open|sealed) (\d+)\/(\d+)(?: trim (\d+))?$/.exec(told) ?? [];
@@ -59,8 +59,8 @@ export function copy(logId: number, index: number, told: string): ScatteredCopy 
 }
 
 /**
- * Gives each of these nodes the same copies. For example, `{0: ['sealed 10/10', 'open 3/2']}` describes the two
- * segments of log 0.
+ * Gives each of these nodes the same copies. For example, `{0: ['sealed 10/10', 'open 3/2']}` describes the
+ * two segments of log 0.
  */
 export function everywhere(
   logs: Readonly<Record<number, readonly string[]>>,
@@ -150,7 +150,10 @@ export function live(id: number, versions: Readonly<Record<string, number>>): Ob
   };
 }
 
-/** A node that was restarted without its metadata. It has no cache and no id, but still has its data directory. */
+/**
+ * A node that was restarted without its metadata. It has no cache and no id, but still has its data
+ * directory.
+ */
 export function waiting(id: number, marker = true): ObservedNode {
   return {
     address: `http://n${id}/`,

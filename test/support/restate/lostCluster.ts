@@ -37,7 +37,10 @@ export function clusterRegisters(
   ]);
 }
 
-/** Backs up cluster `lab`, with a restore point at which its log ends at 50. Without a base, the point needs volumes. */
+/**
+ * Backs up cluster `lab`, with a restore point at which its log ends at 50. Without a base, the point needs
+ * volumes.
+ */
 export async function backUpLab({
   repository = new MemoryRepository() as Repository,
   hasBase = true,
@@ -67,7 +70,10 @@ export async function backUpLab({
   return backups;
 }
 
-/** Nodes that await provisioning. `lastRecords` has the last offset on each reachable node; 0 is an empty disk. */
+/**
+ * Nodes that await provisioning. `lastRecords` has the last offset on each reachable node; 0 is an empty
+ * disk.
+ */
 export function waitingNodes(lastRecords: Readonly<Record<number, bigint>>): RestateCluster {
   const held = Object.fromEntries(
     Object.entries(lastRecords).map(([id, last]) => [id, last === 0n ? [] : [exists(1n, last)]]),
@@ -91,7 +97,9 @@ export function waitingNodes(lastRecords: Readonly<Record<number, bigint>>): Res
   return withObserveNode({ ...cluster, observe, partitions: none, replicas: none });
 }
 
-/** A running cluster whose only loglet has three records, the first of which was written at `firstRecordAt`. */
+/**
+ * A running cluster whose only loglet has three records, the first of which was written at `firstRecordAt`.
+ */
 export function runningCluster(registers: RegisterSet, firstRecordAt = BACKED_UP_AT + 1): RestateCluster {
   const held = { 1: [exists(1n, 3n)], 2: [exists(1n, 3n)], 3: [exists(1n, 3n)] };
   const cluster = standingCluster({ held, tail: 4n, registers });

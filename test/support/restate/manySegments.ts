@@ -20,8 +20,9 @@ export function nodesetOf(logId: number, index: number): number[] {
 }
 
 /**
- * A fake cluster of five nodes whose logs have many segments of nine records each. Like a real log-server, each node
- * lists a loglet only after it has been asked about it. A test changes the public fields to damage the cluster.
+ * A fake cluster of five nodes whose logs have many segments of nine records each. Like a real log-server,
+ * each node lists a loglet only after it has been asked about it. A test changes the public fields to damage
+ * the cluster.
  */
 export class ManySegments {
   readonly counts = { observations: 0, logletRequests: 0 };

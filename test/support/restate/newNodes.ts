@@ -12,7 +12,10 @@ import { RestateSandbox } from '../restate.ts';
 import { startS3 } from '../s3/s3.ts';
 import { keepSnapshotsInS3 } from './partitionSnapshots.ts';
 
-/** Starts the bank with its snapshots in the real S3 server, and with the repository there too if `inBucket` is set. */
+/**
+ * Starts the bank with its snapshots in the real S3 server, and with the repository there too if `inBucket`
+ * is set.
+ */
 export async function upWithSnapshots({ inBucket }: { readonly inBucket: boolean }): Promise<RestateSandbox> {
   const s3 = await startS3();
   vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
@@ -29,7 +32,10 @@ export async function upWithSnapshots({ inBucket }: { readonly inBucket: boolean
   return sandbox;
 }
 
-/** Deletes every node with its disk, and configures empty nodes with other names and ports. It starts none of them. */
+/**
+ * Deletes every node with its disk, and configures empty nodes with other names and ports. It starts none of
+ * them.
+ */
 export async function replaceAllNodes(sandbox: RestateSandbox, names: readonly string[]): Promise<void> {
   const { cli, state } = sandbox;
   await cli.must(0, 'sandbox', 'wipe', ...sandbox.names);

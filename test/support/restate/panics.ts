@@ -9,8 +9,8 @@ interface Status {
 }
 
 /**
- * A node that finds epochs inconsistent with its own dies within two seconds. Later panics are found in its output at
- * the end of the test.
+ * A node that finds epochs inconsistent with its own dies within two seconds. Later panics are found in its
+ * output at the end of the test.
  */
 const WATCHED_MS = 4_000;
 
@@ -27,7 +27,8 @@ export async function watchForPanics(cluster: RestateSandbox): Promise<void> {
 }
 
 /**
- * Kills a node that leads a partition, waits until payments succeed through another node, and restarts the killed node.
+ * Kills a node that leads a partition, waits until payments succeed through another node, and restarts the
+ * killed node.
  */
 export async function killALeader(cluster: RestateSandbox): Promise<void> {
   const partitions = await cluster.cluster.partitions();

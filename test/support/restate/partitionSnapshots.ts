@@ -3,7 +3,10 @@ import { vi } from 'vitest';
 import { stringify } from 'yaml';
 import { startS3 } from '../s3/s3.ts';
 
-/** Makes nodes that start from now on store their partition snapshots in a new bucket. Returns the destination URL. */
+/**
+ * Makes nodes that start from now on store their partition snapshots in a new bucket. Returns the destination
+ * URL.
+ */
 export async function keepSnapshotsInS3(): Promise<string> {
   const s3 = await startS3();
   const destination = `s3://${await s3.newBucket()}/partitions`;
@@ -20,7 +23,10 @@ export async function keepSnapshotsInS3(): Promise<string> {
   return destination;
 }
 
-/** Adds the destination that `keepSnapshotsInS3` returned to a configuration file, and its credentials to the environment. */
+/**
+ * Adds the destination that `keepSnapshotsInS3` returned to a configuration file, and its credentials to the
+ * environment.
+ */
 export async function configureSnapshots(config: string, url: string): Promise<void> {
   const { endpoint, region, accessKeyId, secretAccessKey } = await startS3();
   vi.stubEnv('AWS_ACCESS_KEY_ID', accessKeyId);

@@ -9,9 +9,9 @@ export interface Applied {
 }
 
 /**
- * Destroys the metadata store and rebuilds it while calls continue. Asserts that no call fails, that the old chains are
- * restored, that every log can be reconfigured, and that no node panics, even when a leader dies. Finally checks the
- * bank.
+ * Destroys the metadata store and rebuilds it while calls continue. Asserts that no call fails, that the old
+ * chains are restored, that every log can be reconfigured, and that no node panics, even when a leader dies.
+ * Finally checks the bank.
  */
 export async function rebuiltUnderLoad(
   sandbox: RestateSandbox,

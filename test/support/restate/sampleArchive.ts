@@ -21,7 +21,10 @@ import { appendUpTo, emptyHistory } from '../restateRecords.ts';
 
 export const LATER = 86_400_000;
 
-/** The backups of a Restate cluster with the fingerprint 7 by default. In its histories, the record with the LSN n is created at the time n. */
+/**
+ * The backups of a Restate cluster with the fingerprint 7 by default. In its histories, the record with the
+ * LSN n is created at the time n.
+ */
 export class SampleArchive {
   readonly repository: Repository;
   readonly archive: RecordArchive;

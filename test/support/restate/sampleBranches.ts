@@ -3,8 +3,8 @@ import { writeOrigin } from '../../../src/repository/restate/bases/origins.ts';
 import { SampleArchive } from './sampleArchive.ts';
 
 /**
- * Adds a branch that a restore began at this time. Its history is complete for 61 milliseconds, with bases after 15 and
- * 45 of them. `restoredAt` must be a multiple of ten.
+ * Adds a branch that a restore began at this time. Its history is complete for 61 milliseconds, with bases
+ * after 15 and 45 of them. `restoredAt` must be a multiple of ten.
  */
 export async function addBranch(
   repository: Repository,

@@ -23,7 +23,9 @@ import { eventually } from '../restate.ts';
 import { DataFollowerProcess } from './dataFollower.ts';
 import { configureSnapshots, keepSnapshotsInS3 } from './partitionSnapshots.ts';
 
-/** Every value that the tests store contains this word, so that they can search logs and journals for values. */
+/**
+ * Every value that the tests store contains this word, so that they can search logs and journals for values.
+ */
 export const SECRET = 'sesame';
 
 /** Kills a command as soon as it has completed one step of a run. */
@@ -32,7 +34,9 @@ export const AFTER_ONE_STEP: CliOptions = { killAtRecord: 1, env: { TEST_AT_RECO
 /** The state of a service as the running cluster reports it: hexadecimal values by name, by `SCOPE KEY`. */
 export type Carts = Map<string, Record<string, string>>;
 
-/** One Restate node with a follower, and a shop whose second release empties the carts that it should tidy. */
+/**
+ * One Restate node with a follower, and a shop whose second release empties the carts that it should tidy.
+ */
 export class Shop {
   readonly dir: string;
   readonly config: string;
@@ -170,7 +174,10 @@ tmp-dir = "${join(this.dir, 'tmp')}"
     return id;
   }
 
-  /** Calls a handler of `cart`, or of another service if the target is `SERVICE/HANDLER`. Throws if the call fails. */
+  /**
+   * Calls a handler of `cart`, or of another service if the target is `SERVICE/HANDLER`. Throws if the call
+   * fails.
+   */
   async call(target: string, key: string, body?: unknown, scope?: string): Promise<void> {
     const [handler, service = 'cart'] = target.split('/').reverse();
     const prefix = scope === undefined ? '' : `/restate/scope/${scope}/call`;

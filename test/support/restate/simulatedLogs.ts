@@ -31,7 +31,10 @@ interface SimulatedLoglet {
   sealed: boolean;
 }
 
-/** The log-servers and sequencers of three nodes, as far as an archiver sees them. Node 1 is the sequencer of every loglet. */
+/**
+ * The log-servers and sequencers of three nodes, as far as an archiver sees them. Node 1 is the sequencer of
+ * every loglet.
+ */
 export class SimulatedLogs {
   /** Nodes that refuse connections, and nodes that never answer. */
   readonly down = new Set<number>();
@@ -203,7 +206,9 @@ export class SimulatedLogs {
     return (await this.#reach(address)) === 1 ? { tail: committed, sealed } : undefined;
   };
 
-  /** Like a log-server, this exceeds the limit only for the first record, and not even then in a strict read. */
+  /**
+   * Like a log-server, this exceeds the limit only for the first record, and not even then in a strict read.
+   */
   readonly #read: RecordAccess['read'] = async (address, range) => {
     const { logletId, from, to, maxBytes = Infinity, previousBytes } = range;
     const id = await this.#reach(address);

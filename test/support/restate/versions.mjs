@@ -1,10 +1,10 @@
 /**
- * `npm run restate:versions -- 1.6.2 1.8.1` tests each kind of disaster once against each given Restate version, on a
- * new cluster every time. It then updates the table in `docs/operations/restate.md`. Each server version is installed
- * from npm into its own directory.
+ * `npm run restate:versions -- 1.6.2 1.8.1` tests each kind of disaster once against each given Restate
+ * version, on a new cluster every time. It then updates the table in `docs/operations/restate.md`. Each
+ * server version is installed from npm into its own directory.
  *
- * `npm run restate:versions -- --drills 1.8.1` runs every Restate drill instead, and changes no file. It also accepts
- * the path of a `restate-server` program in place of a version.
+ * `npm run restate:versions -- --drills 1.8.1` runs every Restate drill instead, and changes no file. It also
+ * accepts the path of a `restate-server` program in place of a version.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -18,8 +18,8 @@ const PAGE = new URL('../../../docs/operations/restate.md', import.meta.url).pat
 const run = promisify(execFile);
 
 /**
- * Each entry describes a disaster and the extra flags that `rebuild-metastore` needs to recover from it. `isBlind`
- * means that no node remembers the registered services.
+ * Each entry describes a disaster and the extra flags that `rebuild-metastore` needs to recover from it.
+ * `isBlind` means that no node remembers the registered services.
  */
 const DISASTERS = {
   'two of three nodes lose their metadata': { on: 'builtin', lose: ['--keep', '1'], flags: [] },
@@ -81,8 +81,8 @@ class Sandbox {
   }
 
   /**
-   * Throws if the bank application's check finds a fault. With `mayLose`, lost payments and unbalanced totals are
-   * allowed.
+   * Throws if the bank application's check finds a fault. With `mayLose`, lost payments and unbalanced totals
+   * are allowed.
    */
   async check({ mayLose = false } = {}) {
     const { faults } = await this.cli('sandbox', 'load', '--bank', '--check');
@@ -111,7 +111,9 @@ async function recover(sandbox, { flags, isBlind, mayLose }) {
   return needs;
 }
 
-/** Installs the given version of `restate-server` from npm if necessary, and returns the path of its binary. */
+/**
+ * Installs the given version of `restate-server` from npm if necessary, and returns the path of its binary.
+ */
 async function serverOf(version) {
   const dir = join(tmpdir(), `restate-server-${version}`);
   const platform = `restate-server-${process.platform}-${process.arch}`;
@@ -132,8 +134,8 @@ async function eachOn(version) {
     const sandbox = await Sandbox.up(disaster.on, server);
     try {
       await sandbox.cli('sandbox', 'load', '--bank', '--entries', '100');
-      // These disasters can destroy in-flight jobs, so run a check first, which finishes the jobs. The drills cover the
-      // loss of in-flight jobs.
+      // These disasters can destroy in-flight jobs, so run a check first, which finishes the jobs. The drills
+      // cover the loss of in-flight jobs.
       if (disaster.isBlind || disaster.wipe) await sandbox.check();
       await sandbox.cli('backup');
       if (disaster.wipe) await sandbox.cli('sandbox', 'wipe', ...disaster.wipe);

@@ -8,16 +8,16 @@ import type { GatewayPackages } from './packages.ts';
 const run = promisify(execFile);
 
 /**
- * RGW 16 names its threads through /proc and aborts if it is not mounted. RGW 20 does not, so it can use chroot, which
- * needs fewer privileges.
+ * RGW 16 names its threads through /proc and aborts if it is not mounted. RGW 20 does not, so it can use
+ * chroot, which needs fewer privileges.
  */
 function enter({ root, suite }: GatewayPackages): [string, ...string[]] {
   return suite === 'bookworm' ? ['unshare', '--mount-proc', `--root=${root}`] : ['chroot', root];
 }
 
 /**
- * Runs a program in the private root until it exits. Throws an error with the program's output if it fails or runs for
- * more than a minute.
+ * Runs a program in the private root until it exits. Throws an error with the program's output if it fails or
+ * runs for more than a minute.
  */
 export async function runConfined(packages: GatewayPackages, command: readonly string[]): Promise<void> {
   const [program, ...args] = [...enter(packages), ...command] as [string, ...string[]];
@@ -30,8 +30,8 @@ export class Daemon {
   /** The daemon's output is written to `dir`, which is a path on the host. */
   constructor(packages: GatewayPackages, dir: string, command: readonly [string, ...string[]]) {
     const output = openSync(join(dir, `${command[0]}.out`), 'w');
-    // The kernel kills the daemon when this process ends for any reason. An interrupted or killed test run therefore
-    // leaves no daemon behind, and no cleanup has to find processes by name.
+    // The kernel kills the daemon when this process ends for any reason. An interrupted or killed test run
+    // therefore leaves no daemon behind, and no cleanup has to find processes by name.
     const args = ['--pdeathsig', 'KILL', ...enter(packages), ...command];
     this.#child = spawn('setpriv', args, { stdio: ['ignore', output, output] });
     closeSync(output);

@@ -3,7 +3,10 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from 'node:net';
 import { SeededRandom } from '../seededRandom.ts';
 
-/** What the proxy does with a request. With `lost` and `failed`, a write takes effect but the client is not told so. */
+/**
+ * What the proxy does with a request. With `lost` and `failed`, a write takes effect but the client is not
+ * told so.
+ */
 export type Fate = 'through' | 'refused' | 'lost' | 'failed';
 
 /** A proxy for an S3 server that makes a fraction of the requests fail, each in one of three ways. */

@@ -25,9 +25,9 @@ export interface Gateway {
 }
 
 /**
- * Starts a private, empty Ceph gateway in about a second. Most tests share a gateway through `startS3`; use this
- * function if a test stops its server or needs the old gateway. If the gateway does not start, the error includes the
- * end of its logs.
+ * Starts a private, empty Ceph gateway in about a second. Most tests share a gateway through `startS3`; use
+ * this function if a test stops its server or needs the old gateway. If the gateway does not start, the error
+ * includes the end of its logs.
  */
 export async function launchGateway(suite?: Suite): Promise<Gateway> {
   const packages = findGateway(suite && [suite]);

@@ -11,8 +11,8 @@ declare module 'vitest' {
 }
 
 /**
- * Provides one S3 server for the whole test run. The main process owns it, because teardown is guaranteed there. The
- * server starts when a test file first asks for it, so a run without S3 tests has no overhead.
+ * Provides one S3 server for the whole test run. The main process owns it, because teardown is guaranteed
+ * there. The server starts when a test file first asks for it, so a run without S3 tests has no overhead.
  */
 export default async function setup(project: TestProject): Promise<(() => Promise<void>) | undefined> {
   // Every project inherits this file from the root project, along with the values that the root provides.

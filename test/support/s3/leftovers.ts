@@ -2,8 +2,8 @@ import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /**
- * Removes the folders of killed runs, which are named <pid>-<random>. A folder is kept for an hour, because its owner
- * may run in another container, where its pid is not visible.
+ * Removes the folders of killed runs, which are named <pid>-<random>. A folder is kept for an hour, because
+ * its owner may run in another container, where its pid is not visible.
  */
 export async function sweep(runs: string): Promise<void> {
   for (const name of await readdir(runs)) {
@@ -23,7 +23,9 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Returns the last lines of every log file of a run, for the error message when the server does not start. */
+/**
+ * Returns the last lines of every log file of a run, for the error message when the server does not start.
+ */
 export async function logTails(dir: string): Promise<string> {
   const names = (await readdir(dir).catch(() => [])).filter((name) => /\.(log|out)$/.test(name));
   const tails = names.map(async (name) => {

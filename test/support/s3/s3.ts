@@ -13,9 +13,9 @@ export interface S3 extends Connection {
 }
 
 /**
- * Returns the test run's shared S3 server. Call it in each test file, under `describeWith('s3', …)`. If vitest is
- * configured without ./globalSetup.ts, the file gets its own server, which runs until `stop` is called or the worker
- * exits.
+ * Returns the test run's shared S3 server. Call it in each test file, under `describeWith('s3', …)`. If
+ * vitest is configured without ./globalSetup.ts, the file gets its own server, which runs until `stop` is
+ * called or the worker exits.
  */
 export async function startS3(): Promise<S3> {
   const broker = inject('s3Broker');

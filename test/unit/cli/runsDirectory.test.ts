@@ -31,8 +31,8 @@ const store = (id = 'c') =>
 const journalOf = (runId: string) => join(stateDir, 'runs', runId, 'journal.jsonl');
 
 /**
- * Simulates a run that was killed after its first step: a dead process holds the lock, and the journal has no end
- * record.
+ * Simulates a run that was killed after its first step: a dead process holds the lock, and the journal has no
+ * end record.
  */
 async function killedRun(): Promise<string> {
   const run = await store().open(head, '{"plan":1}');

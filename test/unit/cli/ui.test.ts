@@ -90,7 +90,8 @@ test('an error shows its code, what happened, the resulting state and the next s
   });
   const terminal = { isTerminal: false, hasColour: false, hasUnicode: true, columns: 80, write: () => {} };
   expect(failureText(error, terminal, { isVerbose: false, typed: typedIn([]) })).toBe(
-    'E_UNSEALABLE: The loglet cannot be sealed\n  Three are silent.\n  Nothing was changed.\nnext: Start s1.\n',
+    'E_UNSEALABLE: The loglet cannot be sealed\n  Three are silent.\n  Nothing was ' +
+      'changed.\nnext: Start s1.\n',
   );
   expect(failureText(error, terminal, { isVerbose: true, typed: typedIn([]) })).toContain('ui.test.ts');
   expect(failureDocument(error)).toMatchObject({ error: { code: 'E_UNSEALABLE', hint: 'Start s1.' } });

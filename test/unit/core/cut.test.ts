@@ -5,8 +5,8 @@ import { findCut, type PausedLog, type StateAfter } from '../../../src/core/rest
 import { LOG, TestCluster } from '../../support/cluster.ts';
 
 /**
- * Returns a log that was paused at 5, and a later chain in which that log continues in a new loglet. The log is on s1,
- * s2 and s3, with majority durability.
+ * Returns a log that was paused at 5, and a later chain in which that log continues in a new loglet. The log
+ * is on s1, s2 and s3, with majority durability.
  */
 async function scene() {
   const world = await TestCluster.start({ servers: 3, durability: { kind: 'majority' } });

@@ -12,7 +12,8 @@ const plain = z.strictObject({
 });
 
 /**
- * Each field has few values, so that the same id recurs with different states, with no state, and with invalid ones.
+ * Each field has few values, so that the same id recurs with different states, with no state, and with
+ * invalid ones.
  */
 const json = fc.oneof(
   fc.record(

@@ -51,7 +51,8 @@ describe('open copies that are queried one after another during appends', () => 
     const answers = [sealed('a', 97n), sealed('b', 98n), open('c', 100n, 100n)];
     expect(tailOf(...answers)).toMatchObject({
       tail: 98n,
-      // If `a` is stopped, the other servers may have acknowledged every entry, so the report of `c` is then accepted.
+      // If `a` is stopped, the other servers may have acknowledged every entry, so the report of `c` is then
+      // accepted.
       contradiction: { from: 98n, to: 100n, said: 'c', heldBy: ['c'], lackedBy: ['a'] },
     });
   });
@@ -92,16 +93,21 @@ describe('the message for a contradiction', () => {
 
   it('names the servers to stop so that nothing is lost', () => {
     expect(told(['b', 'c'], ['a'])).toBe(
-      'a lacks entries 2 to 4 of segment 0. They were acknowledged, and b and c have them. A disk may have been restored from an older copy. Stop a, and keep its disk: without it the log can continue without loss.',
+      'a lacks entries 2 to 4 of segment 0. They were acknowledged, and b and c have them. ' +
+        'A disk may have been restored from an older copy. ' +
+        'Stop a, and keep its disk: without it the log can continue without loss.',
     );
     expect(told(['c'], ['a', 'b'])).toBe(
-      'a and b lack entries 2 to 4 of segment 0. They were acknowledged, and c has them. A disk may have been restored from an older copy. Stop a and b, and keep their disks: without them the log can continue without loss.',
+      'a and b lack entries 2 to 4 of segment 0. They were acknowledged, and c has them. ' +
+        'A disk may have been restored from an older copy. ' +
+        'Stop a and b, and keep their disks: without them the log can continue without loss.',
     );
   });
 
   it('only describes the missing entries when stopping a server would not help', () => {
     expect(told([], [])).toBe(
-      'c knows of acknowledged entries up to 4 in segment 0, but the reachable servers hold entries only up to 2.',
+      'c knows of acknowledged entries up to 4 in segment 0, ' +
+        'but the reachable servers hold entries only up to 2.',
     );
   });
 });

@@ -7,7 +7,10 @@ import { registersOfThree } from '../../support/restate/standingCluster.ts';
 const ADDRESSES = ['n1', 'n2', 'n3'];
 const IDENT = { status: 'ALIVE', cluster_name: 'c', roles: [], metadata_server_status: 'MEMBER' };
 
-/** A store whose nodes report the given statuses. It elects a leader after `electedAfter` status requests to n1. */
+/**
+ * A store whose nodes report the given statuses. It elects a leader after `electedAfter` status requests to
+ * n1.
+ */
 function storeOf(statuses: readonly string[], electedAfter: number) {
   let looks = 0;
   const ask = async (address: string, { method }: Call) => {

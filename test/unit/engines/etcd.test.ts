@@ -84,7 +84,8 @@ test('--metastore can name another etcd, and keeps the configured certificates a
     prefix: `/vlog-dr/${ID}`,
   });
   const forms =
-    '--metastore: http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, zk://HOST:PORT,HOST:PORT/PATH, or a directory';
+    '--metastore: http://HOST:PORT, etcd+http://HOST:PORT,HOST:PORT/PREFIX, ' +
+    'zk://HOST:PORT,HOST:PORT/PATH, or a directory';
   expect(problems('{kind: file, dir: d}', { metaStore: 'etcd+http://u@x:1' })).toEqual([forms]);
   const wrong = () => read('{kind: file, dir: d}', { metaStore: 'etcd+http://u:SECRET@x:1' });
   expect(wrong).toThrow(/…@x:1/);

@@ -181,7 +181,9 @@ test.each([['a: ['], ['- x'], [''], ['just text']])(
 );
 
 test('selects a cluster by name, and rejects an unknown name', () => {
-  const named = `default: prod\nclusters:\n  prod:${indent(healthy)}\n  test:${indent(healthy.replace('name: prod', 'name: test'))}\n`;
+  const named =
+    `default: prod\nclusters:\n  prod:${indent(healthy)}\n  ` +
+    `test:${indent(healthy.replace('name: prod', 'name: test'))}\n`;
   expect(read(named).cluster.name).toBe('prod');
   expect(read(named, { cluster: 'test' }).cluster.name).toBe('test');
   expect(problems(named, { cluster: 'other' })).toHaveProperty('--cluster');
@@ -242,7 +244,9 @@ test('hides a password in a URL from the error message', () => {
 test('applies the checks that all drivers share to a Restate configuration', () => {
   const restate = "driver: restate\ncluster: {name: r}\naddresses: ['http://n1:5122']\n";
   expect(problems(restate)).toEqual({});
-  const half = `${restate}keyFile: k\nrepository: {url: 'ftp://x/y'}\nmetaStore: {kind: etcd, endpoints: ['http://a:1/x'], username: u}\n`;
+  const half =
+    `${restate}keyFile: k\nrepository: {url: 'ftp://x/y'}\nmetaStore: {kind: etcd, ` +
+    "endpoints: ['http://a:1/x'], username: u}\n";
   expect(Object.keys(problems(half))).toEqual([
     'certFile',
     'metaStore.endpoints[0]',

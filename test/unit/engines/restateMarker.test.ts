@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { readMarker } from '../../../src/engines/restate/observe/marker.ts';
 
-/** The start of the SST file that holds the storage marker of a Restate 1.6.2 log-server after its second start. */
+/**
+ * The start of the SST file that holds the storage marker of a Restate 1.6.2 log-server after its second
+ * start.
+ */
 const TABLE =
   'wQEotS/9IMEtBADiRxseUG11kOofcDQ1nNpkpptfao+y6KUFkiYc41HDrEwB//X/Jws1Xr3Yw61x1L6dUBHFCaNcLKLfRo2V/CqjQ8JHigwoIZMVFKBfCAHlv16gjyzMmR/zwTHHbjmNNU+/pd5SiaZSq8Sa+wM9ZGAeCAAgzByTEsBOcSssgucAnAbCZeANB2l9XWhMEgCAgAEggICAQACCAYAAMADCDAEAAEFES0XgAJSSAABEhCAQAAAYCAkJAOAABGBAoACgCBAECABAVZkAAwCB/wAYAAAAExkEhQAOc3RvcmFnZS1tYXJrZXIA';
 

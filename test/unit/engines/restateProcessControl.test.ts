@@ -16,8 +16,8 @@ const PLACE: NodeLocation = { name: 'restate-1', address: 'http://restate-1.rest
 const RUN = '01RUN';
 
 /**
- * Returns the instructions to stop a node, set its metadata aside and start it. The simulated operator follows each
- * instruction immediately.
+ * Returns the instructions to stop a node, set its metadata aside and start it. The simulated operator
+ * follows each instruction immediately.
  */
 async function told(processControl: ProcessControl, place: NodeLocation = PLACE): Promise<string[]> {
   const said: string[] = [];

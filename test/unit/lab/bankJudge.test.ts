@@ -18,7 +18,10 @@ function emptyLedger(count = 3): Ledger {
 /** A payment, and the number of times that it appears in the payer's and the payee's book. */
 type Case = readonly [Partial<Payment>, paid: number, received: number];
 
-/** Unless a case says otherwise, its payment is a call from partition 0 to partition 1, begun at 10 and acknowledged at 11. */
+/**
+ * Unless a case says otherwise, its payment is a call from partition 0 to partition 1, begun at 10 and
+ * acknowledged at 11.
+ */
 function judge(cases: readonly Case[], seen: Partial<Observation> = {}, allowance: Allowance = {}) {
   const ledger = emptyLedger();
   const usual = {

@@ -13,8 +13,8 @@ import { followAdvice, openFindings } from '../../support/followAdvice.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
 /**
- * `a b c` were acknowledged, and an operator accepted the loss of everything after `a`. The servers that hold those
- * entries are back.
+ * `a b c` were acknowledged, and an operator accepted the loss of everything after `a`. The servers that hold
+ * those entries are back.
  */
 async function returned(): Promise<TestCluster> {
   const cluster = await TestCluster.start();
@@ -76,7 +76,8 @@ test.each([1n, 0n])(
     // The server came back with the entries that were accepted as lost, so they can still be exported.
     const loglet = record?.logletId;
     expect(findings.find(({ code }) => code === 'LOSS_RECORDED')?.message).toContain(
-      `${sleeper?.serverId}, s2 and s3 returned with entries ${from} to 4. \`vlog-dr log export 1 --loglet ${loglet} `,
+      `${sleeper?.serverId}, s2 and s3 returned with entries ${from} to 4. ` +
+        `\`vlog-dr log export 1 --loglet ${loglet} `,
     );
     const { held, readers } = await findHeld(ops, { logId: LOG, logletId: loglet as never, stopped: [] });
     const written: Written = { entries: 0, missing: [] };
@@ -103,7 +104,9 @@ test('a trim point from before a recovery does not remove entries that were appe
   expect(deriveState(await observeCluster(operationsOn(cluster))).logs[0]?.rebuilt.trimPoint).toBe(2n);
 });
 
-/** A server misses an accepted loss of `b c d` and the trim that deletes every record of it, and then returns. */
+/**
+ * A server misses an accepted loss of `b c d` and the trim that deletes every record of it, and then returns.
+ */
 async function returnedAfterTrim(trimPoint: bigint) {
   const cluster = await TestCluster.start();
   await cluster.client().append(payloads('a', 'b', 'c'));

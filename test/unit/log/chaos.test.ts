@@ -97,8 +97,8 @@ async function served(log: VirtualLog): Promise<string[]> {
 }
 
 /**
- * Checks the result of every append. An acknowledged entry appears once, at its position, and a refused entry does not
- * appear.
+ * Checks the result of every append. An acknowledged entry appears once, at its position, and a refused entry
+ * does not appear.
  */
 function mustHold(told: readonly Told[], log: readonly string[]): void {
   const places = new Map<string, number[]>();

@@ -152,8 +152,8 @@ describe('reading', () => {
     third?.kill();
     await cluster.client(hasty).append(payloads('a'));
     second?.restart();
-    // The loglet is sealed while `third` is unreachable, so `a` may have been acknowledged there. The repair and the
-    // activation both fail.
+    // The loglet is sealed while `third` is unreachable, so `a` may have been acknowledged there. The repair
+    // and the activation both fail.
     const logServers = seenThrough(cluster.servers, (server) => without(server, 'repair', 'activate'));
     await expect(cluster.client({ logServers }).reconfigure()).rejects.toEqual(failsWith('E_UNREACHABLE'));
     expect((await cluster.metaStore.get(LOG))?.segments[0]?.end).toBe(1n);

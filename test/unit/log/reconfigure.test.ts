@@ -216,8 +216,8 @@ describe('two reconfigurers', () => {
     const chain = await chainOf(cluster);
     expect([chain.trimPoint, chain.segments.length]).toEqual([1n, 2]);
     expect(await texts(other, { from: 1n })).toEqual(['b']);
-    // The loglet of the first attempt is an orphan: the trim took its chain version, and the second attempt took its
-    // segment index.
+    // The loglet of the first attempt is an orphan: the trim took its chain version, and the second attempt
+    // took its segment index.
     expect((await other.collectOrphans()).length).toBe(1);
   });
 });
@@ -408,8 +408,8 @@ function readOnly(metaStore: MetaStore): MetaStore {
 }
 
 /**
- * The first `count` writes succeed, but their replies are lost. `then` runs before the client can read the register
- * back.
+ * The first `count` writes succeed, but their replies are lost. `then` runs before the client can read the
+ * register back.
  */
 function losingAnswers(metaStore: MetaStore, count: number, then: () => Promise<void> = async () => {}) {
   let left = count;

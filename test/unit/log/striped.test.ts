@@ -189,7 +189,8 @@ describe('stripes on separate nodesets', () => {
     const rebuilt = plan?.chain as Chain;
     expect(lastSegment(rebuilt).loss?.from).toBe(14n);
     expect(plan?.loss.lost).toEqual([{ from: 7n, to: 14n }]);
-    // The end lies above the gaps of the lagging stripe, so it cannot settle an append whose outcome is unknown.
+    // The end lies above the gaps of the lagging stripe, so it cannot settle an append whose outcome is
+    // unknown.
     expect(await finalEnd(logContext(ops, LOG), rebuilt, segment.logletId)).toBe('gone');
   });
 

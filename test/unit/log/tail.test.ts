@@ -87,8 +87,8 @@ test("a client that lost the race returns the winner's boundary, not the tail th
   second?.restart();
   third?.restart();
 
-  // The winner reaches `second` and `third`, and infers tail 1. Before it installs that tail, the loser reaches `first`
-  // and `second`. To the loser, `b` may have been acknowledged, so it infers tail 2.
+  // The winner reaches `second` and `third`, and infers tail 1. Before it installs that tail, the loser
+  // reaches `first` and `second`. To the loser, `b` may have been acknowledged, so it infers tail 2.
   const meeting = new Meeting();
   const winner = cluster.client({
     logServers: deafTo(cluster, first.serverId),
@@ -106,7 +106,9 @@ test("a client that lost the race returns the winner's boundary, not the tail th
   expect(await texts(loser)).toEqual(['a', 'c']);
 });
 
-/** Holds back the winner's install until the loser is about to install too, and then lets the winner go first. */
+/**
+ * Holds back the winner's install until the loser is about to install too, and then lets the winner go first.
+ */
 class Meeting {
   #tellWinner: () => void = () => {};
   #tellLoser: () => void = () => {};

@@ -7,7 +7,10 @@ import { listSteps } from '../../../src/plans/runs/store.ts';
 import { runSteps, type Step } from '../../../src/plans/steps.ts';
 import { realClock } from '../../support/realClock.ts';
 
-/** Runs the steps `look`, `first` and `second`, and throws the error in the step `failsIn`, or before all steps. */
+/**
+ * Runs the steps `look`, `first` and `second`, and throws the error in the step `failsIn`, or before all
+ * steps.
+ */
 async function fail(error: Error, failsIn?: string, earlier: readonly JournalRecord[] = []) {
   const { journal, records } = memoryJournal({ runId: 'R', clock: realClock, earlier });
   const steps = ['look', 'first', 'second'].map(
@@ -41,7 +44,8 @@ test.each([NOTHING_CHANGED, NOTHING_WRITTEN])(
     const { error } = await fail(unchanged('E_CONFIG', effect), 'second');
     expect([error.code, error.message]).toEqual([
       'E_CONFIG',
-      'It broke. Run R completed its steps up to "first", and their changes remain in effect. The step "second" did not finish, and may have taken effect in part.',
+      'It broke. Run R completed its steps up to "first", and their changes remain in effect. ' +
+        'The step "second" did not finish, and may have taken effect in part.',
     ]);
   },
 );

@@ -27,7 +27,10 @@ function trusting(below: Repository): SignedRepository {
   return new SignedRepository(below, { trusted: [publicHalf(NEW)], own: NEW });
 }
 
-/** Opens the repository as an attacker who trusts the cluster's keys, and signs new objects with the key `own`. */
+/**
+ * Opens the repository as an attacker who trusts the cluster's keys, and signs new objects with the key
+ * `own`.
+ */
 function writingWith(below: MemoryRepository, own: PrivateKey): Repository {
   return new SignedRepository(below, { trusted: [publicHalf(NEW), publicHalf(OLD), own], own });
 }

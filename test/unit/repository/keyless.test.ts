@@ -12,7 +12,10 @@ import { collect } from '../../support/snapshots.ts';
 
 const BYTES = Buffer.from('{}');
 
-/** Returns a repository, opened without keys, in which cluster `a` has started to sign its objects and `b` has not. */
+/**
+ * Returns a repository, opened without keys, in which cluster `a` has started to sign its objects and `b` has
+ * not.
+ */
 async function upgraded(): Promise<Repository> {
   const below = new MemoryRepository();
   const own = PrivateKey.generate().key;

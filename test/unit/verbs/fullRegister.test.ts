@@ -20,7 +20,9 @@ async function setUp() {
   });
   await cluster.client().append(payloads('a', 'b'));
   const chain = (await cluster.metaStore.get(LOG)) as Chain;
-  /** Returns a view of the MetaStore with a size limit such that the chain uses the fraction `share` of it. */
+  /**
+   * Returns a view of the MetaStore with a size limit such that the chain uses the fraction `share` of it.
+   */
   const filledTo = (share: number): MetaStore => {
     const bytes = Math.round(encodeRegister(LOG, chain, 0).length / share);
     const description = { ...cluster.metaStore.description, registerLimit: { of: 'etcd', bytes } as const };

@@ -47,7 +47,8 @@ describe('the next command', () => {
     const cluster = await TestCluster.start({ snapshots: 'required' });
     await cluster.client().append(payloads('a'));
     for await (const key of cluster.repository.list('')) await cluster.repository.delete(key);
-    // The advice is the same when the log also needs a reconfiguration, which would fail without the repository.
+    // The advice is the same when the log also needs a reconfiguration, which would fail without the
+    // repository.
     (await cluster.sequencer()).restart();
     expect(await next(cluster)).toEqual(nextCommand('rebuild-metastore', '--repository-destroyed'));
   });

@@ -7,7 +7,10 @@ import { observeReconfigure } from '../../../src/verbs/reconfigure/observe.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 
-/** Appends five entries and restarts all servers, with one disk rolled back to its state after the second entry. */
+/**
+ * Appends five entries and restarts all servers, with one disk rolled back to its state after the second
+ * entry.
+ */
 async function withOldDisk(durability: Durability) {
   const cluster = await TestCluster.start({ durability });
   const client = cluster.client();
@@ -40,7 +43,9 @@ it('names the server whose disk was rolled back, and recovers every entry once t
   const { next, findings } = await assess(ops);
   expect(next).toMatchObject({ because: 'CONTRADICTION', playbook: 'split-brain' });
   expect(findings.find(({ code }) => code === 'CONTRADICTION')?.message).toBe(
-    `${victim} lacks entries 2 to 4 of segment 0. They were acknowledged, and ${others.join(' and ')} have them. A disk may have been restored from an older copy. Stop ${victim}, and keep its disk: without it the log can continue without loss.`,
+    `${victim} lacks entries 2 to 4 of segment 0. They were acknowledged, ` +
+      `and ${others.join(' and ')} have them. A disk may have been restored from an older copy. ` +
+      `Stop ${victim}, and keep its disk: without it the log can continue without loss.`,
   );
 
   cluster.server(victim).kill();

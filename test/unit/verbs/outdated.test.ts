@@ -96,8 +96,8 @@ describe('two operators who planned at the same time', () => {
 
 describe('an outdated register whose newer loglet is on unreachable servers', () => {
   /**
-   * Moves the log of a seven-server cluster to a new nodeset, kills the servers of that nodeset, and restores the
-   * register from before the move.
+   * Moves the log of a seven-server cluster to a new nodeset, kills the servers of that nodeset, and restores
+   * the register from before the move.
    */
   async function setBack(chainCache?: MemoryChainCache) {
     const cluster = await TestCluster.start({ servers: 7, snapshots: 'off' });

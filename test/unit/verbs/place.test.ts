@@ -10,7 +10,10 @@ import { operationsOn } from '../../support/recovery.ts';
 const fatal = { losses: [{ level: 'server', names: ['s1', 's2'] }], complete: true } as const;
 const losses = [{ level: 'zone', names: ['eu/a'] }] as const;
 
-/** Builds a report in which each log is on one of three nodesets, and a tolerated failure would destroy any of them. */
+/**
+ * Builds a report in which each log is on one of three nodesets, and a tolerated failure would destroy any of
+ * them.
+ */
 function report(count: number): PlaceReport {
   const logs = Array.from({ length: count }, (_, index) => ({
     logId: logId(String(index + 1)),

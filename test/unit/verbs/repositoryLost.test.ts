@@ -12,7 +12,8 @@ import { MemoryRepository } from '../../support/memory/repository.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 
 /**
- * The log requires a repository that is permanently lost. The configured address has a new, empty repository or none.
+ * The log requires a repository that is permanently lost. The configured address has a new, empty repository
+ * or none.
  */
 let world: TestCluster;
 let cluster: Cluster;

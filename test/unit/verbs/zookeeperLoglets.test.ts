@@ -14,7 +14,10 @@ import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, planned as planRebuild } from '../../support/recovery.ts';
 import { newJournal, planned as planRepair, repair, replaceDisk } from '../../support/repairs.ts';
 
-/** Creates a log with one native segment, and then one segment of each given kind. Each segment holds one entry. */
+/**
+ * Creates a log with one native segment, and then one segment of each given kind. Each segment holds one
+ * entry.
+ */
 async function logOn(...kinds: ('native' | 'zookeeper')[]): Promise<EnsembleWorld> {
   const world = await startWithEnsemble();
   const log = world.client();

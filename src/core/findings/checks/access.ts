@@ -10,8 +10,8 @@ const ADVICE: Readonly<Record<AccessFailure, string>> = {
 };
 
 /**
- * Reports a server that is running but that this machine cannot use. It is not reported as down, because the remedies
- * differ.
+ * Reports a server that is running but that this machine cannot use. It is not reported as down, because the
+ * remedies differ.
  */
 export function findAccessProblem({ serverId, answer }: ObservedServer): Finding | undefined {
   if (answer.kind !== 'silent') return undefined;
@@ -27,7 +27,10 @@ export function findAccessProblem({ serverId, answer }: ObservedServer): Finding
     code: 'SERVER_UNREACHABLE_FROM_HERE',
     next: nextCommand('doctor'),
     serverIds,
-    message: `This machine cannot reach ${serverId} (${detail}), but ${listed(sighting.seenBy)} can. ${unexamined} Do not give it up. Correct its address in the configuration, or the network path to it.`,
+    message:
+      `This machine cannot reach ${serverId} (${detail}), but ${listed(sighting.seenBy)} can. ` +
+      `${unexamined} Do not give it up. ` +
+      'Correct its address in the configuration, or the network path to it.',
   };
 }
 

@@ -7,14 +7,17 @@ const backupBehind = eachLog(({ logId, register, snapshot }) => {
   if (register === undefined || snapshot === undefined || versionsBehind(register, snapshot) === 0) return [];
   return {
     code: 'BACKUP_BEHIND',
-    message: `The newest snapshot of log ${logId} is version ${snapshot.version}, but the register holds version ${register.version}. A recovery from the backup alone would miss the later changes.`,
+    message:
+      `The newest snapshot of log ${logId} is version ${snapshot.version}, but the register holds version ` +
+      `${register.version}. A recovery from the backup alone would miss the later changes.`,
   };
 });
 
 const backupMissing: Check = ({ logs, repositoryUrl, observation }) => {
   if (repositoryUrl === undefined) {
     const message =
-      'No repository is configured: if the MetaStore is lost, the chains must be proven from the loglets alone.';
+      'No repository is configured: if the MetaStore is lost, ' +
+      'the chains must be proven from the loglets alone.';
     return logs.length === 0 ? [] : [{ code: 'BACKUP_MISSING', severity: 'info', message }];
   }
   // If the repository did not answer, its contents are unknown. `repositoryUnreachable` reports that case.
@@ -32,7 +35,9 @@ const repositoryUnreachable: Check = ({ observation, repositoryUrl }) =>
     .filter((one) => one.source === 'snapshot' && one.name === repositoryUrl)
     .map(({ problem }) => ({
       code: 'REPOSITORY_UNREACHABLE',
-      message: `The repository ${repositoryUrl} could not be read: ${problem} Logs that require a snapshot before activation cannot be reconfigured until it answers.`,
+      message:
+        `The repository ${repositoryUrl} could not be read: ` +
+        `${problem} Logs that require a snapshot before activation cannot be reconfigured until it answers.`,
     }));
 
 const repositoryReadOnly: Check = ({ observation: { repository }, repositoryUrl }) =>
@@ -40,7 +45,10 @@ const repositoryReadOnly: Check = ({ observation: { repository }, repositoryUrl 
     ? []
     : {
         code: 'REPOSITORY_UNREACHABLE',
-        message: `The repository ${repositoryUrl} is readable, but rejects writes: ${repository.readOnly}. Until it accepts writes again, no backup is made, and logs that require a snapshot before activation cannot be reconfigured.`,
+        message:
+          `The repository ${repositoryUrl} is readable, but rejects writes: ${repository.readOnly}. ` +
+          'Until it accepts writes again, no backup is made, ' +
+          'and logs that require a snapshot before activation cannot be reconfigured.',
       };
 
 const snapshotBroken: Check = ({ observation, repositoryUrl }) =>
@@ -48,12 +56,14 @@ const snapshotBroken: Check = ({ observation, repositoryUrl }) =>
     .filter((one) => one.source === 'snapshot' && one.name !== repositoryUrl)
     .map(({ name, problem }) => ({
       code: 'SNAPSHOT_BROKEN',
-      message: `The newest snapshot is damaged: ${name}. ${problem} Until an intact one is written, a recovery has less evidence.`,
+      message:
+        `The newest snapshot is damaged: ${name}. ` +
+        `${problem} Until an intact one is written, a recovery has less evidence.`,
     }));
 
 /**
- * Unsigned objects are harmless, because nothing relies on them. But they show that another party can write to the
- * repository, or that a client writes without the key.
+ * Unsigned objects are harmless, because nothing relies on them. But they show that another party can write
+ * to the repository, or that a client writes without the key.
  */
 const unsignedObjects: Check = ({ observation, repositoryUrl }) => {
   const objects = observation.rejected.filter(({ source }) => source === 'object');
@@ -64,13 +74,16 @@ const unsignedObjects: Check = ({ observation, repositoryUrl }) => {
 
 export function unsignedText([first, ...others]: readonly { readonly name: string }[], url: string): string {
   const more = others.length > 0 ? ` and ${others.length} more` : '';
-  return `No trusted key signed ${first?.name}${more} in ${url}. Unsigned objects are ignored. Either a client of this cluster writes its backups without the key, or an outsider has write access to the repository.`;
+  return (
+    `No trusted key signed ${first?.name}${more} in ${url}. Unsigned objects are ignored. Either a client ` +
+    'of this cluster writes its backups without the key, or an outsider has write access to the repository.'
+  );
 }
 
 /**
- * Reports a log whose required repository is missing or is not the configured one. An unreachable repository has its
- * own finding, because it may be the right one and may come back. This check reports an unreachable repository only if
- * the log accepts no appends.
+ * Reports a log whose required repository is missing or is not the configured one. An unreachable repository
+ * has its own finding, because it may be the right one and may come back. This check reports an unreachable
+ * repository only if the log accepts no appends.
  */
 const wrongRepository = eachLog((log, state) => {
   const { mode, repositoryId } = log.register?.snapshots ?? { mode: 'off' };
@@ -79,7 +92,10 @@ const wrongRepository = eachLog((log, state) => {
   if (repositoryId === state.observation.repository?.repositoryId) return [];
   return {
     code: 'WRONG_REPOSITORY',
-    message: `Log ${log.logId} requires snapshots in repository ${repositoryId}, but ${there}. Without it the log cannot be reconfigured, so the loss of a server may stop appends. Bring the repository back. If it is permanently lost, release the log from this requirement.`,
+    message:
+      `Log ${log.logId} requires snapshots in repository ${repositoryId}, but ${there}. ` +
+      'Without it the log cannot be reconfigured, so the loss of a server may stop appends. ' +
+      'Bring the repository back. If it is permanently lost, release the log from this requirement.',
   };
 });
 

@@ -22,7 +22,11 @@ export function findSplit({
     const names = listed(group.map((member) => `${member.id} (${member.endpoint})`));
     return `cluster ${id} has ${names}, at revision ${latestRevision(group)}`;
   });
-  const message = `The MetaStore's endpoints belong to ${clusters.length} different ${metaStoreTraits(kind).product} clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, and vlog-dr writes to none of them. Decide which cluster is current. Then stop the members of the others, or remove their endpoints from every configuration.`;
+  const message =
+    `The MetaStore's endpoints belong to ${clusters.length} different ${metaStoreTraits(kind).product} ` +
+    `clusters: ${clusters.join('; ')}. Clients see different data depending on the endpoint that they ask, ` +
+    'and vlog-dr writes to none of them. Decide which cluster is current. ' +
+    'Then stop the members of the others, or remove their endpoints from every configuration.';
   return [{ code: 'METASTORE_SPLIT', message }];
 }
 
@@ -32,7 +36,11 @@ export function describeCompaction({ members }: Members): string {
   const endpoints = shellText([answering.map(({ endpoint }) => endpoint).join(',')]);
   const revision = latestRevision(answering);
   const compact = revision === 0n ? '' : `\`etcdctl compact --physical ${revision}\`, `;
-  return `To free space, run \`export ETCDCTL_ENDPOINTS=${endpoints}\`, then ${compact}\`etcdctl defrag --cluster --command-timeout 60s\` and \`etcdctl alarm disarm\`. If it stays full, raise etcd's --quota-backend-bytes.`;
+  return (
+    `To free space, run \`export ETCDCTL_ENDPOINTS=${endpoints}\`, ` +
+    `then ${compact}\`etcdctl defrag --cluster --command-timeout 60s\` and \`etcdctl alarm disarm\`. ` +
+    "If it stays full, raise etcd's --quota-backend-bytes."
+  );
 }
 
 function latestRevision(members: Members['members']): bigint {

@@ -51,17 +51,24 @@ function inTheWay(
       return {
         code: 'LOG_NOT_WRITABLE',
         serverIds: full,
-        message: `Log ${logId} takes no appends: ${listed(full)} cannot store entries, and the other members of its last loglet do not form a commit quorum. Free disk space, or move the log to other servers.`,
+        message:
+          `Log ${logId} takes no appends: ${listed(full)} cannot store entries, and the other members of ` +
+          'its last loglet do not form a commit quorum. Free disk space, or move the log to other servers.',
       };
     case 'nothing: not activated':
       return {
         code: 'LOG_NOT_ACTIVATED',
-        message: `The last loglet of log ${logId} was installed but never activated, because a reconfiguration was interrupted. The log takes no appends until the reconfiguration is finished. No entries are lost.`,
+        message:
+          `The last loglet of log ${logId} was installed but never activated, ` +
+          'because a reconfiguration was interrupted. ' +
+          'The log takes no appends until the reconfiguration is finished. No entries are lost.',
       };
     case 'nothing: sealed':
       return {
         code: 'LOG_STUCK_SEALED',
-        message: `The last loglet of log ${logId} is sealed and has no successor: the log takes no appends until a reconfiguration is finished. No entries are lost.`,
+        message:
+          `The last loglet of log ${logId} is sealed and has no successor: ` +
+          'the log takes no appends until a reconfiguration is finished. No entries are lost.',
       };
     case 'nothing: members missing':
       return {
@@ -69,8 +76,8 @@ function inTheWay(
         serverIds: missing,
         message: `Log ${logId} takes no appends: without ${listed(missing)} its last loglet has no commit quorum. ${!margin.sealable ? 'It cannot be sealed either.' : canGoOn ? 'It can be sealed, and the log can continue in a new loglet.' : 'It can be sealed, but too few servers are left for a new loglet.'}`,
       };
-    // A sequencer never outlives its process, and may stop earlier. Only a client would notice that it has stopped, so
-    // an idle log needs this finding.
+    // A sequencer never outlives its process, and may stop earlier. Only a client would notice that it has
+    // stopped, so an idle log needs this finding.
     case 'appends after a new sequencer': {
       const sealed = live.filter(({ state }) => state.sealed).map(({ serverId }) => serverId);
       const fate =
@@ -82,7 +89,9 @@ function inTheWay(
           : `The sequencer of a stripe of the last loglet of log ${logId}`;
       return {
         code: 'SEQUENCER_GONE',
-        message: `${subject} ${fate}. The log takes appends again after a reconfiguration, which clients start automatically.`,
+        message:
+          `${subject} ${fate}. The log takes appends again after a reconfiguration, ` +
+          'which clients start automatically.',
       };
     }
   }
@@ -95,7 +104,10 @@ const successorImpossible = eachLog((log, state) => {
   return {
     code: 'SUCCESSOR_IMPOSSIBLE',
     logletId: lastSegment(register).logletId,
-    message: `Log ${logId} cannot be reconfigured: its next loglet must be ${logServerRules(register.nextRules).map(describeRule).join(', or ')}, but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
+    message:
+      `Log ${logId} cannot be reconfigured: ` +
+      `its next loglet must be ${logServerRules(register.nextRules).map(describeRule).join(', or ')}, ` +
+      `but the configuration has only ${listed(left)}. Add a server to the configuration, and admit it.`,
   };
 });
 
@@ -104,8 +116,8 @@ function hasPlace({ register }: LogState, state: ClusterState): boolean {
 }
 
 /**
- * Returns the servers that could host a loglet. Unreachable servers count, because they may return. Retired servers and
- * servers without a configured address do not.
+ * Returns the servers that could host a loglet. Unreachable servers count, because they may return. Retired
+ * servers and servers without a configured address do not.
  */
 function placesIn({ servers }: ClusterState): ObservedServer[] {
   return [...servers.values()].flatMap(({ server, state }) =>
@@ -114,8 +126,8 @@ function placesIn({ servers }: ClusterState): ObservedServer[] {
 }
 
 /**
- * Reports a last loglet that one more loss would make unsealable. If members are missing, the finding is a warning. If
- * all are present, it is only informational, because the chosen policy provides no larger margin.
+ * Reports a last loglet that one more loss would make unsealable. If members are missing, the finding is a
+ * warning. If all are present, it is only informational, because the chosen policy provides no larger margin.
  */
 const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
   if (last?.runningMargin.losses !== 1) return [];
@@ -135,9 +147,9 @@ const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
 });
 
 /**
- * Reports a last loglet with too few servers. The finding is a warning if the nodeset is below the log's own minimum
- * size. A nodeset that is only smaller than configured is the normal result of a failover, so that finding is
- * informational and appears once enough servers are back.
+ * Reports a last loglet with too few servers. The finding is a warning if the nodeset is below the log's own
+ * minimum size. A nodeset that is only smaller than configured is the normal result of a failover, so that
+ * finding is informational and appears once enough servers are back.
  */
 const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
   const usable = [...servers.values()].filter(
@@ -167,7 +179,10 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
       logId,
       logletId,
       next: nextCommand('reconfigure', logId),
-      message: `Log ${logId} stores ${groups.length > 1 ? 'one stripe' : 'new entries'} only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. A reconfiguration moves it to more servers.`,
+      message:
+        `Log ${logId} stores ${groups.length > 1 ? 'one stripe' : 'new entries'} ` +
+        `only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. ` +
+        'A reconfiguration moves it to more servers.',
     };
   });
 };
@@ -175,7 +190,8 @@ const replicationTooLow: Check = ({ logs, servers, nodesetSize = 0 }) => {
 /** Entries may have been acknowledged on the unreachable servers alone, so the end of the log is unknown. */
 const logletUnsealable = eachLog(({ logId, last, register }, { servers }) => {
   if (last === undefined || last.runningMargin.sealable) return [];
-  // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is missing.
+  // If a loss was accepted, the operator has already decided where the loglet ends. Only a successor is
+  // missing.
   const inRegister = register?.segments.find(({ logletId }) => logletId === last.info.logletId);
   if (inRegister?.loss !== undefined) return [];
   if (isHosted(inRegister)) return [unsealableOnEnsemble(logId, last, servers)];
@@ -185,29 +201,42 @@ const logletUnsealable = eachLog(({ logId, last, register }, { servers }) => {
     serverIds: last.missing,
     // If a copy and the register survive, `seal` can record the loss without touching the other logs.
     ...(last.live.length > 0 && register !== undefined && { next: nextCommand('seal', logId) }),
-    message: `The last loglet of log ${logId} cannot be sealed, because the copies on ${listed(last.missing)} are unavailable and may be the only ones of some acknowledged entries. It can be sealed when one of these servers or groups returns: ${describeSets(last).join(', or ')}.`,
+    message:
+      `The last loglet of log ${logId} cannot be sealed, because the copies on ` +
+      `${listed(last.missing)} are unavailable and may be the only ones of some acknowledged entries. ` +
+      `It can be sealed when one of these servers or groups returns: ${describeSets(last).join(', or ')}.`,
   };
 });
 
-/** An ensemble that has lost its quorum usually returns, so no recovery is proposed until it is known to be empty. */
+/**
+ * An ensemble that has lost its quorum usually returns, so no recovery is proposed until it is known to be
+ * empty.
+ */
 function unsealableOnEnsemble(
   logId: LogId,
   { info, missing }: LastLoglet,
   servers: ClusterState['servers'],
 ): Finding {
   const finding = { code: 'LOGLET_UNSEALABLE', logId, logletId: info.logletId, serverIds: missing } as const;
-  const problem = `The last loglet of log ${logId} cannot be sealed, because the ZooKeeper ensemble ${listed(missing)}`;
+  const problem =
+    `The last loglet of log ${logId} cannot be sealed, ` +
+    `because the ZooKeeper ensemble ${listed(missing)}`;
   const isEmpty = missing.every((id) => ['ok', 'stale', 'unadmitted'].includes(servers.get(id)?.state ?? ''));
   return isEmpty
     ? {
         ...finding,
         next: nextCommand('seal', logId),
-        message: `${problem} no longer holds it. If the configuration names the right ensemble and path, its entries are lost unless they were backed up (\`vlog-dr restore ${logId}\`).`,
+        message:
+          `${problem} no longer holds it. If the configuration names the right ensemble and path, ` +
+          `its entries are lost unless they were backed up (\`vlog-dr restore ${logId}\`).`,
       }
     : {
         ...finding,
         next: null,
-        message: `${problem} is unavailable, and only it knows where the log ends. The log continues when the ensemble is back. If its data is permanently lost, run \`vlog-dr restore ${logId}\` or \`vlog-dr seal ${logId}\`.`,
+        message:
+          `${problem} is unavailable, and only it knows where the log ends. ` +
+          'The log continues when the ensemble is back. ' +
+          `If its data is permanently lost, run \`vlog-dr restore ${logId}\` or \`vlog-dr seal ${logId}\`.`,
       };
 }
 

@@ -13,20 +13,24 @@ import { describeCompaction, findSplit } from './etcd.ts';
 const metaStoreDegraded: Check = ({ metaStore, observation }) => {
   if (metaStore.health === 'lost' && observation.registerReadable) {
     const message =
-      'The MetaStore answered one read and failed another. It may be electing a leader: run `vlog-dr assess` again.';
+      'The MetaStore answered one read and failed another. ' +
+      'It may be electing a leader: run `vlog-dr assess` again.';
     return { code: 'METASTORE_DEGRADED', message };
   }
   if (metaStore.health !== 'degraded') return [];
-  // etcd's own member list decides the size of the majority. The configuration may name members that were removed.
+  // etcd's own member list decides the size of the majority. The configuration may name members that were
+  // removed.
   const members = listVoters(metaStore.members);
   const listedByEtcd = metaStore.members.filter(({ isMember }) => isMember !== false).map(({ id }) => id);
   const gone = members.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
   const strays = metaStore.members.filter(({ isMember }) => isMember === false).map(({ id }) => id);
   const sentences = [
     gone.length > 0 &&
-      `The MetaStore is working, but ${listed(gone)} of its ${members.length} members ${inflect(gone.length, 'is', 'are')} unavailable. Another failure may stop it.`,
+      `The MetaStore is working, but ${listed(gone)} of its ${members.length} members ` +
+        `${inflect(gone.length, 'is', 'are')} unavailable. Another failure may stop it.`,
     strays.length > 0 &&
-      `The configuration names ${listed(strays)}, but etcd's member list has only ${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
+      `The configuration names ${listed(strays)}, but etcd's member list has only ` +
+        `${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
     describeNonVoters(metaStore),
   ];
   return { code: 'METASTORE_DEGRADED', message: sentences.filter(Boolean).join(' ') };
@@ -38,8 +42,8 @@ export function isFull({ members }: Pick<ClusterState['metaStore'], 'members'>):
 }
 
 /**
- * Reports a MetaStore that is full or nearly full. All engines use this check, because the storage is always an etcd or
- * a disk.
+ * Reports a MetaStore that is full or nearly full. All engines use this check, because the storage is always
+ * an etcd or a disk.
  */
 export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 'kind' | 'members'>) {
   const filling = members.filter(({ room }) => room !== undefined);
@@ -52,7 +56,10 @@ export function fillingFound({ kind, members }: Pick<ClusterState['metaStore'], 
   return [{ code: 'METASTORE_FILLING' as const, message: `${message} ${help}` }];
 }
 
-/** Warns from half of the size limit on, which leaves time to raise the limit before a reconfiguration needs it. */
+/**
+ * Warns from half of the size limit on, which leaves time to raise the limit before a reconfiguration needs
+ * it.
+ */
 const registerFilling = eachLog(({ logId, register }, { observation: { registerLimit } }) => {
   const size = register && measureRegister(register, registerLimit);
   if (register === undefined || size === undefined || registerLimit === undefined) return [];
@@ -63,7 +70,10 @@ const registerFilling = eachLog(({ logId, register }, { observation: { registerL
   return {
     code: 'REGISTER_FILLING',
     ...(size.isFull && { severity: 'critical' as const }),
-    message: `The chain of log ${logId} has ${register.segments.length} segments, and takes ${percent}% of the ${size.limitBytes} bytes that the MetaStore accepts. ${effect} ${describeWaysForward(registerLimit)} Trimming the log also makes room.`,
+    message:
+      `The chain of log ${logId} has ${register.segments.length} segments, ` +
+      `and takes ${percent}% of the ${size.limitBytes} bytes that the MetaStore accepts. ` +
+      `${effect} ${describeWaysForward(registerLimit)} Trimming the log also makes room.`,
   };
 });
 
@@ -81,12 +91,15 @@ const metaStoreLost = eachLog(({ logId, register, rebuilt, snapshot }, { observa
   return {
     code: 'METASTORE_LOST',
     ...(snapshot !== undefined && { playbook: 'metastore-lost-backup' }),
-    message: `The register of log ${logId} is empty, but ${exist}. Its chain can be rebuilt (verdict: ${rebuilt.verdict}). ${entries}`,
+    message:
+      `The register of log ${logId} is empty, but ${exist}. ` +
+      `Its chain can be rebuilt (verdict: ${rebuilt.verdict}). ${entries}`,
   };
 });
 
 /**
- * Reports a log of which only the trim point is left, because the MetaStore and the disks of all its servers were lost.
+ * Reports a log of which only the trim point is left, because the MetaStore and the disks of all its servers
+ * were lost.
  */
 const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) => {
   if (!observation.registerReadable) return [];
@@ -96,14 +109,18 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
   return logs.flatMap(({ logId, register, rebuilt: { branching, trim } }): Finding | Finding[] => {
     const isLeft = register === undefined && branching.path.length === 0 && trim.claimed > 0n;
     if (!isLeft || unreadable.has(logId)) return [];
-    const message = `Log ${logId} was trimmed to ${trim.claimed}, and nothing else of it is left: no register, no backup, and no loglet on a server that answers.`;
+    const message =
+      `Log ${logId} was trimmed to ${trim.claimed}, and nothing else of it is left: no register, ` +
+      'no backup, and no loglet on a server that answers.';
     // An unreachable server may still hold the whole log.
     if (silent.length === 0)
       return {
         code: 'SEGMENT_LOST',
         logId,
         next: null,
-        message: `${message} Use a different name for a replacement log, because positions of this log have already been assigned.`,
+        message:
+          `${message} Use a different name for a replacement log, ` +
+          'because positions of this log have already been assigned.',
       };
     const them = inflect(silent.length, 'it', 'them');
     return {
@@ -116,8 +133,8 @@ const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) =>
 };
 
 /**
- * Reports a register that does not hold the newest chain of its log: a backup was restored over it, or a recovery did
- * not reach it.
+ * Reports a register that does not hold the newest chain of its log: a backup was restored over it, or a
+ * recovery did not reach it.
  */
 const metaStoreStale = eachLog(({ register, rebuilt }, { observation }) => {
   const found = register && outdated(register, observation, rebuilt);
@@ -134,21 +151,30 @@ const metaStoreUnreachable: Check = ({ observation, metaStore, logs }) => {
     return {
       code: 'METASTORE_UNREACHABLE',
       next: nextCommand('force-new-cluster'),
-      message: `The ${fullNoun} has no quorum: of its ${length} members, only ${listed(running)} ${inflect(running.length, 'answers', 'answer')}. If the others can be started with their data, start them, and nothing is lost. Do not start them empty, because they could overwrite the surviving data. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+      message:
+        `The ${fullNoun} has no quorum: of its ${length} members, ` +
+        `only ${listed(running)} ${inflect(running.length, 'answers', 'answer')}. ` +
+        'If the others can be started with their data, start them, and nothing is lost. ' +
+        'Do not start them empty, because they could overwrite the surviving data. ' +
+        'Meanwhile, clients continue with their cached chains, and no log can be reconfigured.',
     };
   const why = metaStore.problem === undefined ? '' : ` (${metaStore.problem})`;
   const nonVoters = metaStore.members.filter(({ isVoter }) => isVoter === false).map(({ id }) => id);
   const noVote =
     nonVoters.length === 0
       ? ''
-      : ` ${listed(nonVoters)} ${inflect(nonVoters.length, 'has', 'have')} no vote, and cannot help to form a majority.`;
+      : ` ${listed(nonVoters)} ${inflect(nonVoters.length, 'has', 'have')} no vote, ` +
+        'and cannot help to form a majority.';
   return {
     code: 'METASTORE_UNREACHABLE',
     // A file MetaStore is one process with one directory, so the playbook for a lost majority does not apply.
     ...(metaStore.kind === 'file' && {
       playbook: isBackedUp(logs) ? 'metastore-lost-backup' : 'metastore-lost',
     }),
-    message: `The MetaStore does not answer${why}.${noVote} If it is only stopped or has moved, start it or correct its address, and nothing is lost. Meanwhile, clients continue with their cached chains, and no log can be reconfigured.`,
+    message:
+      `The MetaStore does not answer${why}.` +
+      `${noVote} If it is only stopped or has moved, start it or correct its address, and nothing is lost. ` +
+      'Meanwhile, clients continue with their cached chains, and no log can be reconfigured.',
   };
 };
 
@@ -161,7 +187,9 @@ const registerUnreadable: Check = ({ unreadable, logs }) =>
     code: 'REGISTER_UNREADABLE',
     logId,
     ...(isBackedUp(logs) && { playbook: 'metastore-lost-backup' }),
-    message: `The register of log ${logId} exists, but cannot be read (${problem}). Clients continue to append and read with their cached chain, but the log cannot be reconfigured.`,
+    message:
+      `The register of log ${logId} exists, but cannot be read (${problem}). ` +
+      'Clients continue to append and read with their cached chain, but the log cannot be reconfigured.',
   }));
 
 export const metaStoreChecks: readonly Check[] = [

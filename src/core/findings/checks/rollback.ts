@@ -46,11 +46,19 @@ const tailWentBack = eachLog((log, state) => {
     logletId: last.info.logletId,
     serverIds: last.live.map(({ serverId }) => serverId),
     next: nextCommand('seal', logId),
-    message: `Log ${logId} ends at ${tail} on ${listed(last.live.map(({ serverId }) => serverId))}, but ${evidence} ${committed}. The data may have been restored from an older copy. Stop the writers, because the next append would reuse position ${tail}.${others} If a newer copy of the data exists, put it back. Otherwise a seal with \`--accept-loss ${logId}\` ends the loglet at ${committed}${restore}.`,
+    message:
+      `Log ${logId} ends at ${tail} on ${listed(last.live.map(({ serverId }) => serverId))}, ` +
+      `but ${evidence} ${committed}. The data may have been restored from an older copy. ` +
+      `Stop the writers, because the next append would reuse position ${tail}.` +
+      `${others} If a newer copy of the data exists, put it back. ` +
+      `Otherwise a seal with \`--accept-loss ${logId}\` ends the loglet at ${committed}${restore}.`,
   };
 });
 
-/** Lists the backed-up entries that lie beyond the ends of their segments. The log has given their positions away. */
+/**
+ * Lists the backed-up entries that lie beyond the ends of their segments. The log has given their positions
+ * away.
+ */
 export function findEntriesBeyondEnds(chain: Chain, backedUp: readonly BackedUpLoglet[]): DisplacedEntries[] {
   const { logId, segments, trimPoint } = chain;
   const ends = new Map(backedUp.map(({ logletId, to }) => [logletId, to]));
@@ -67,7 +75,9 @@ const positionsReused = eachLog(({ logId, register }, state) => {
     .filter(({ logletId }) => register.dismissed?.includes(logletId) !== true && !differs(state, logletId))
     .map(({ logletId, index, from, to }): Finding => {
       const isAccepted = register.segments.some((one) => one.logletId === logletId && one.loss !== undefined);
-      const problem = `Segment ${index} of log ${logId} ends at ${from}, but the repository holds its committed entries up to ${to}. The log lacks those entries, and assigns their positions to others.`;
+      const problem =
+        `Segment ${index} of log ${logId} ends at ${from}, but the repository holds its committed entries ` +
+        `up to ${to}. The log lacks those entries, and assigns their positions to others.`;
       return {
         code: 'POSITIONS_REUSED',
         ...(isAccepted && { severity: 'warning' }),
@@ -85,14 +95,20 @@ const trimmedOverrun = eachLog(({ logId, register, rebuilt: { branching, trim } 
       ...adviseExport(
         logId,
         logletId,
-        `Segment ${index} of log ${logId} ends at ${from}, but has entries up to ${to} on ${listed(servers)}. The log lacks them, although some were acknowledged. The segment was trimmed, so nothing shows whether an operator accepted that loss.`,
+        `Segment ${index} of log ${logId} ends at ${from}, but has entries up to ${to} ` +
+          `on ${listed(servers)}. The log lacks them, although some were acknowledged. ` +
+          'The segment was trimmed, so nothing shows whether an operator accepted that loss.',
       ),
     })),
 );
 
 const backupDiffers: Check = ({ differences = [] }) =>
   differences.map(({ logId, logletId, index, from, to }) => {
-    const problem = `The repository and the servers hold different entries in segment ${index} of log ${logId}, starting at position ${from}. The servers may have been restored from an older copy, and have then assigned positions again. The log lacks the backed-up entries ${from} to ${to}, and the new entries of this segment are not backed up.`;
+    const problem =
+      `The repository and the servers hold different entries in segment ${index} of log ${logId}, ` +
+      `starting at position ${from}. The servers may have been restored from an older copy, ` +
+      `and have then assigned positions again. The log lacks the backed-up entries ${from} to ${to}, ` +
+      'and the new entries of this segment are not backed up.';
     return { code: 'BACKUP_DIFFERS', ...adviseExport(logId, logletId, problem) };
   });
 
@@ -107,7 +123,9 @@ export function adviseExport(
   what = 'the missing entries',
 ) {
   const next = nextCommand('log dismiss', logId, '--loglet', logletId);
-  const message = `${problem} \`${exportCommand(logId, logletId)}\` writes ${what} to a file. After you have handled them, run \`${next} --apply\`.`;
+  const message =
+    `${problem} \`${exportCommand(logId, logletId)}\` writes ${what} to a file. ` +
+    `After you have handled them, run \`${next} --apply\`.`;
   return { logId, logletId, next, message };
 }
 

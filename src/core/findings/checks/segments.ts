@@ -23,8 +23,9 @@ const descriptorsDiffer = eachLog(({ rebuilt: { problems, rejected } }) => {
 });
 
 /**
- * Reports the damage that is known so far. Only a read detects damage, and `verify` reads everything. Retired servers
- * are skipped, because they are never repaired. Entries that only a retired server held are reported as lost.
+ * Reports the damage that is known so far. Only a read detects damage, and `verify` reads everything. Retired
+ * servers are skipped, because they are never repaired. Entries that only a retired server held are reported
+ * as lost.
  */
 const entriesCorrupt = eachLog((log) =>
   log.rebuilt.branching.path.flatMap((info) =>
@@ -41,15 +42,17 @@ const entriesCorrupt = eachLog((log) =>
         serverIds: [serverId],
         // Copies can be repaired only below a final end, so the last loglet must be reconfigured first.
         ...(info === log.rebuilt.end?.tip && { next: nextCommand('reconfigure', log.logId) }),
-        message: `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, the first at ${first.from}. ${others(log, info, corrupt)}`,
+        message:
+          `${serverId} holds ${damaged} of segment ${info.index} of log ${log.logId}, ` +
+          `the first at ${first.from}. ${others(log, info, corrupt)}`,
       };
     }),
   ),
 );
 
 /**
- * Returns the parts of a span that the log still needs. Positions that were trimmed or lie beyond the segment's end
- * belong to no log. Positions that were given up or archived are not expected from the servers.
+ * Returns the parts of a span that the log still needs. Positions that were trimmed or lie beyond the
+ * segment's end belong to no log. Positions that were given up or archived are not expected from the servers.
  */
 function neededSpans(log: LogState, info: LogletInfo, span: Span): Span[] {
   const segment = findVerdict(log, info.logletId);
@@ -68,8 +71,8 @@ function others(log: LogState, info: LogletInfo, corrupt: readonly Span[]): stri
 }
 
 /**
- * Reports positions that no returning server could supply: every member has answered, has lost its store, or is
- * retired.
+ * Reports positions that no returning server could supply: every member has answered, has lost its store, or
+ * is retired.
  */
 const segmentLost: Check = ({ logs }) => {
   const next = acceptingLosses(logs);
@@ -81,7 +84,11 @@ const segmentLost: Check = ({ logs }) => {
       code: 'SEGMENT_LOST',
       logId,
       next: register === undefined ? null : next,
-      message: `${gaps.positions} of log ${logId}, in ${gaps.segments}, are not on any server: every member of the nodeset has answered, was retired, or has a new disk. A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, may still have them. To continue without them, add \`--accept-loss ${logId}\`.`,
+      message:
+        `${gaps.positions} of log ${logId}, in ${gaps.segments}, are not on any server: ` +
+        'every member of the nodeset has answered, was retired, or has a new disk. ' +
+        `A backup of the log's data (\`vlog-dr restore ${logId}\`), or an old disk that was replaced, ` +
+        `may still have them. To continue without them, add \`--accept-loss ${logId}\`.`,
     };
   });
 };
@@ -109,14 +116,17 @@ const segmentUnderReplicated = eachLog((log, state) => {
   const { next, because } = suggestCommand(state, log);
   return {
     code: 'SEGMENT_UNDER_REPLICATED',
-    message: `${inflect(few.length, 'Segment')} ${shown} of log ${log.logId} ${inflect(few.length, 'has', 'have')} fewer complete copies than ${inflect(few.length, 'it', 'they')} should.${because}`,
+    message:
+      `${inflect(few.length, 'Segment')} ${shown} of log ${log.logId} ` +
+      `${inflect(few.length, 'has', 'have')} fewer complete copies than ` +
+      `${inflect(few.length, 'it', 'they')} should.${because}`,
     ...(next !== undefined && { next }),
   };
 });
 
 /**
- * Returns the under-replicated segments. The last segment is excluded, because its sequencer replicates it or a
- * reconfiguration ends it.
+ * Returns the under-replicated segments. The last segment is excluded, because its sequencer replicates it or
+ * a reconfiguration ends it.
  */
 function thin({ rebuilt }: LogState) {
   return rebuilt.segments.filter(
@@ -135,8 +145,8 @@ function lacksOnlyUnseenCopies({ servers }: ClusterState, { nodeset, responders 
 }
 
 /**
- * Suggests a command only if it would add copies. An unreachable server may return, so `repair` replaces its copies
- * only if `--replace` names it.
+ * Suggests a command only if it would add copies. An unreachable server may return, so `repair` replaces its
+ * copies only if `--replace` names it.
  */
 function suggestCommand(state: ClusterState, log: LogState) {
   if (log.register === undefined) return { because: '' };
@@ -149,7 +159,9 @@ function suggestCommand(state: ClusterState, log: LogState) {
   if (silent.length > 0 && adds(silent))
     return {
       next: nextCommand('repair', '--replace', silent.join(',')),
-      because: ` If ${listed(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, other servers can take the copies.`,
+      because:
+        ` If ${listed(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, ` +
+        'other servers can take the copies.',
     };
   return { next: null, because: ' No other server can take a copy now.' };
 }
@@ -163,7 +175,9 @@ function silentHolders(state: ClusterState, log: LogState): ServerId[] {
   return [...new Set(holders)].filter((id) => state.servers.get(id)?.state === 'unreachable').sort();
 }
 
-/** Reports positions that are unreadable but not known to be lost, because unreachable servers may hold them. */
+/**
+ * Reports positions that are unreadable but not known to be lost, because unreachable servers may hold them.
+ */
 const segmentUnreadable = eachLog((log, { servers }) => {
   const isRunning = (id: ServerId): boolean => isRunningUnseen(servers.get(id)?.server);
   const gaps = findGaps(
@@ -175,13 +189,15 @@ const segmentUnreadable = eachLog((log, { servers }) => {
   return {
     code: 'SEGMENT_UNREADABLE',
     serverIds: mayReturn,
-    message: `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, are not on any reachable server. ${listed(mayReturn)} may have them, so do not wipe ${inflect(mayReturn.length, 'it', 'them')}.`,
+    message:
+      `${gaps.positions} of log ${log.logId}, in ${gaps.segments}, are not on any reachable server. ` +
+      `${listed(mayReturn)} may have them, so do not wipe ${inflect(mayReturn.length, 'it', 'them')}.`,
   };
 });
 
 /**
- * A summary of a log's gaps that fits in one sentence. A lost zone would fill pages if it were listed segment by
- * segment.
+ * A summary of a log's gaps that fits in one sentence. A lost zone would fill pages if it were listed segment
+ * by segment.
  */
 interface Gaps {
   /** The missing positions as text, such as `Positions 0 to 20 (exclusive)`. */

@@ -20,7 +20,9 @@ const serverStale = eachServer(({ server, state }, { generation }) => {
   const held = answer.status.generation;
   return {
     code: 'SERVER_STALE',
-    message: `${serverId} is in generation ${held ? describeGeneration(held) : 'none'}, but the cluster is in ${describeGeneration(generation)}. An old control plane could still use it.`,
+    message:
+      `${serverId} is in generation ${held ? describeGeneration(held) : 'none'}, ` +
+      `but the cluster is in ${describeGeneration(generation)}. An old control plane could still use it.`,
   };
 });
 
@@ -35,7 +37,9 @@ const serverUnadmitted = eachServer(({ server, state }, { observation }) => {
       code: 'SERVER_UNADMITTED',
       severity: 'info',
       next: null,
-      message: `${empty}, but it was permanently retired and cannot join again under that name. Give the machine a new server id, or take ${serverId} out of the configuration.`,
+      message:
+        `${empty}, but it was permanently retired and cannot join again under that name. ` +
+        `Give the machine a new server id, or take ${serverId} out of the configuration.`,
     };
   return { code: 'SERVER_UNADMITTED', message: empty + storeTraits(server).whyEmpty };
 });
@@ -43,7 +47,9 @@ const serverUnadmitted = eachServer(({ server, state }, { observation }) => {
 const serverUnreachable = eachServer(({ server, state }, cluster) => {
   if (state !== 'unreachable' || isRunningUnseen(server)) return [];
   if (isEnsemble(server) && describeSplit(cluster.ensembleMembers ?? []) !== undefined) return [];
-  const message = `${nameOf(server)} does not answer${detail(server)}. ${holds(cluster, server.serverId)}${storeTraits(server).unreachableAdvice}`;
+  const message =
+    `${nameOf(server)} does not answer${detail(server)}. ${holds(cluster, server.serverId)}` +
+    `${storeTraits(server).unreachableAdvice}`;
   return { code: 'SERVER_UNREACHABLE', message };
 });
 
@@ -55,7 +61,12 @@ function nameOf(server: ObservedServer): string {
 const ensembleSplit = eachServer(({ server }, { ensembleMembers = [] }) => {
   const split = describeSplit(ensembleMembers);
   if (split === undefined || !isEnsemble(server) || !server.configured) return [];
-  const message = `${nameOf(server)} is split: ${split}. Each side would assign the same positions, so vlog-dr uses neither, and logs on the ensemble take no appends. Stop the servers that were started without the majority, and move their data directories aside. Start the majority with its data, and then the others with the ensemble's configuration. Entries that a client of an earlier release wrote to the stopped side are only in the directories that you moved.`;
+  const message =
+    `${nameOf(server)} is split: ${split}. Each side would assign the same positions, ` +
+    'so vlog-dr uses neither, and logs on the ensemble take no appends. ' +
+    'Stop the servers that were started without the majority, and move their data directories aside. ' +
+    "Start the majority with its data, and then the others with the ensemble's configuration. Entries that " +
+    'a client of an earlier release wrote to the stopped side are only in the directories that you moved.';
   return { code: 'ENSEMBLE_SPLIT', message };
 });
 
@@ -105,7 +116,9 @@ const recordsDamaged: Check = (state) => {
   });
 };
 
-/** A copy that is unusable until its descriptor is repaired, and the servers that hold the same descriptor. */
+/**
+ * A copy that is unusable until its descriptor is repaired, and the servers that hold the same descriptor.
+ */
 interface DamagedDescriptor {
   readonly server: { readonly serverId: ServerId; readonly generation: Generation };
   readonly record: DamagedRecord;
@@ -113,8 +126,8 @@ interface DamagedDescriptor {
 }
 
 /**
- * Lists the damaged descriptors that can be repaired. A stale server must be fenced before the repair. A descriptor
- * never changes, so any descriptor with the same digest is the original.
+ * Lists the damaged descriptors that can be repaired. A stale server must be fenced before the repair. A
+ * descriptor never changes, so any descriptor with the same digest is the original.
  */
 export function damagedDescriptors(
   { servers }: ClusterState,
@@ -152,8 +165,10 @@ const diskFilling = eachServer(({ server: { serverId, answer } }) => {
   const help = `Free or add disk space, or trim entries that are no longer needed: \`vlog-dr log trim --help\`.`;
   const message =
     room === 'none'
-      ? `The disk of ${serverId} is full, or a write to it has failed. It accepts no entries. New loglets are placed on other servers if the placement rules allow it.`
-      : `The disk of ${serverId} is almost full. New loglets are placed on other servers if that does not reduce the number of copies.`;
+      ? `The disk of ${serverId} is full, or a write to it has failed. It accepts no entries. ` +
+        'New loglets are placed on other servers if the placement rules allow it.'
+      : `The disk of ${serverId} is almost full. ` +
+        'New loglets are placed on other servers if that does not reduce the number of copies.';
   return { code: 'DISK_FILLING', message: `${message} ${help}` };
 });
 
@@ -162,7 +177,10 @@ const wrongCluster = eachServer(({ server, state }) => {
   if (state !== 'foreign' || answer.kind !== 'other cluster') return [];
   return {
     code: 'WRONG_CLUSTER',
-    message: `The server at the address of ${serverId} is ${answer.status.serverId} of a different cluster, ${answer.status.clusterId}. It holds no data of this cluster. No plan is applied until you correct or remove that address, or stop that server.`,
+    message:
+      `The server at the address of ${serverId} is ${answer.status.serverId} of a different cluster, ` +
+      `${answer.status.clusterId}. It holds no data of this cluster. ` +
+      'No plan is applied until you correct or remove that address, or stop that server.',
   };
 });
 

@@ -9,8 +9,8 @@ interface StoredConfig {
 }
 
 /**
- * Notices if the newest saved configuration is lost. It accepts a later one with any text, because two followers would
- * otherwise keep replacing each other's.
+ * Notices if the newest saved configuration is lost. It accepts a later one with any text, because two
+ * followers would otherwise keep replacing each other's.
  */
 export class ConfigWatch {
   readonly #stored: StoredConfig;

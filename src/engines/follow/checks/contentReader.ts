@@ -14,7 +14,10 @@ interface ReaderDeps {
 /** Each read counts as at least this many bytes, so that the budget also limits the number of requests. */
 const LEAST_BYTES = 64 * 1024;
 
-/** Reads the objects in turn to find damaged content, and continues in each check where the previous one stopped. */
+/**
+ * Reads the objects in turn to find damaged content, and continues in each check where the previous one
+ * stopped.
+ */
 export class ContentReader {
   readonly #deps: ReaderDeps;
   readonly #metered: Repository;
@@ -69,7 +72,10 @@ export class ContentReader {
     }
   }
 
-  /** New objects start at a random one, so that a follower that is often restarted does not always read the same ones. */
+  /**
+   * New objects start at a random one, so that a follower that is often restarted does not always read the
+   * same ones.
+   */
   #enqueue(keys: ReadonlySet<string>): void {
     const { clock, random } = this.#deps;
     for (const key of this.#queue.keys()) if (!keys.has(key)) this.#queue.delete(key);

@@ -9,7 +9,10 @@ export interface Inspection {
   readonly older: readonly ObjectProblem[];
   /** The objects whose content is worth reading. */
   readonly keys: Iterable<string>;
-  /** Replaces the objects that the follower or the cluster can still supply, or asks the task that writes them. */
+  /**
+   * Replaces the objects that the follower or the cluster can still supply, or asks the task that writes
+   * them.
+   */
   repair(signal: AbortSignal): Promise<void>;
 }
 

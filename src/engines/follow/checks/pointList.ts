@@ -3,7 +3,9 @@ import { padded } from '../../../repository/native/snapshots/format.ts';
 import type { RestorePoint } from '../../../repository/restorePoint.ts';
 import type { PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
 
-/** Each list has the newest point apart from the others. `T` is what an inspector needs to know about a point. */
+/**
+ * Each list has the newest point apart from the others. `T` is what an inspector needs to know about a point.
+ */
 export interface ListedPoints<T> {
   readonly newest: { readonly needs: readonly T[]; readonly problems: readonly ObjectProblem[] };
   readonly older: ListedPoints<T>['newest'];
@@ -14,7 +16,10 @@ export interface ListedPoints<T> {
 const POINTS_PER_CHECK = 4;
 const TIME_DIGITS = 16;
 
-/** Lists the restore points of a cluster. It reads each of them once, and notices if one disappears that no prune deletes. */
+/**
+ * Lists the restore points of a cluster. It reads each of them once, and notices if one disappears that no
+ * prune deletes.
+ */
 export class PointList<T> {
   readonly #points: RestorePoints;
   readonly #listNeeds: (point: RestorePoint) => readonly T[];

@@ -44,7 +44,9 @@ const SOON_MS = 5_000;
 const FAILURES_TO_ALARM = 3;
 const HOUR_MS = 3_600_000;
 
-/** Checks at intervals that the objects of the backups exist and are intact, and has the lost ones replaced. */
+/**
+ * Checks at intervals that the objects of the backups exist and are intact, and has the lost ones replaced.
+ */
 export class RepositoryChecker {
   readonly #damage: KnownDamage;
   readonly #deps: CheckerDeps;
@@ -90,7 +92,9 @@ export class RepositoryChecker {
       },
       failed: (error, failures) => {
         if (failures < FAILURES_TO_ALARM) return soon();
-        const message = `The backups cannot be checked, so it is unknown whether they can be restored: ${causeOf(error)} Retrying.`;
+        const message =
+          'The backups cannot be checked, so it is unknown whether they can be restored: ' +
+          `${causeOf(error)} Retrying.`;
         alarms.raise('verifyFailing', null, message);
         return this.#everyMs;
       },
@@ -129,7 +133,10 @@ export class RepositoryChecker {
     return read;
   }
 
-  /** A concurrent prune or compaction looks like damage for a moment, so two inspections must agree on a new problem. */
+  /**
+   * A concurrent prune or compaction looks like damage for a moment, so two inspections must agree on a new
+   * problem.
+   */
   async #confirm(inspector: Inspector, first: Inspection): Promise<Inspection> {
     const suspected = new Set([...first.newest, ...first.older].map(({ key }) => key));
     if ([...suspected].every((key) => this.#unusable.has(key))) return first;
@@ -152,12 +159,17 @@ export class RepositoryChecker {
     this.#problemsTotal += added.length;
     if (newest.size === 0) alarms.clear(null, 'backupDamaged');
     else {
-      const message = `The newest backup in ${repository.url} is incomplete: ${describeFirst([...newest.values()])} The follower is replacing the objects that the cluster can still supply. If this alarm does not clear, run \`vlog-dr assess\`. \`vlog-dr doctor\` checks the bucket's lifecycle rules.`;
+      const message =
+        `The newest backup in ${repository.url} is incomplete: ${describeFirst([...newest.values()])} ` +
+        'The follower is replacing the objects that the cluster can still supply. If this alarm does not ' +
+        "clear, run `vlog-dr assess`. `vlog-dr doctor` checks the bucket's lifecycle rules.";
       alarms.raise('backupDamaged', null, message);
     }
     const older = added.filter(({ key }) => !newest.has(key));
     if (older.length === 0) return;
-    const message = `Older backups in ${repository.url} are affected: ${describeFirst(older)} Run \`vlog-dr backups verify --data\` to see what can still be restored.`;
+    const message =
+      `Older backups in ${repository.url} are affected: ` +
+      `${describeFirst(older)} Run \`vlog-dr backups verify --data\` to see what can still be restored.`;
     alarms.once('olderBackupDamaged', null, message);
   }
 

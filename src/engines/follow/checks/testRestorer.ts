@@ -124,7 +124,10 @@ export class TestRestorer {
       alarms.raise('testRestoreFailing', null, `The last test restore failed. ${result.problems.join(' ')}`);
   }
 
-  /** A result that is dated in the future came from a wrong clock, and one without the check command proves less. */
+  /**
+   * A result that is dated in the future came from a wrong clock, and one without the check command proves
+   * less.
+   */
   #timeLeft(): number {
     const { everyMs, hasCheck } = this.#schedule;
     const [last, now] = [this.#last, this.#deps.clock.now()];

@@ -42,8 +42,8 @@ export class EtcdCalls {
   }
 
   /**
-   * Reports an unreachable member as `silent` instead of throwing. It throws if a member denies access, because that
-   * member is alive and must not be treated as dead.
+   * Reports an unreachable member as `silent` instead of throwing. It throws if a member denies access,
+   * because that member is alive and must not be treated as dead.
    */
   async observe(member: MemberConfig): Promise<MemberStatus> {
     try {
@@ -65,7 +65,9 @@ export class EtcdCalls {
     }
   }
 
-  /** The leader that a member reports may be gone. Only a linearizable read proves that there is a majority. */
+  /**
+   * The leader that a member reports may be gone. Only a linearizable read proves that there is a majority.
+   */
   async #problemWith(member: MemberConfig, leader: string): Promise<string | undefined> {
     if (leader === '0') return 'without a leader';
     return await this.countAll(member).then(
@@ -74,7 +76,10 @@ export class EtcdCalls {
     );
   }
 
-  /** A learner refuses snapshots before etcd 3.5, and always refuses logins. `etcdctl` would retry for minutes. */
+  /**
+   * A learner refuses snapshots before etcd 3.5, and always refuses logins. `etcdctl` would retry for
+   * minutes.
+   */
   async assertServesSnapshots(member: Pick<MemberConfig, 'clientUrl'>): Promise<void> {
     const refuses = await this.#ask(member, STATUS, {}).then(
       ({ isLearner, version }) => isLearner && version.startsWith('3.4.'),
@@ -84,7 +89,8 @@ export class EtcdCalls {
     throw new PortError('unavailable', {
       subject: `etcd at ${member.clientUrl}`,
       message:
-        'it is a learner, and serves no snapshot. To use its data, stop it and give `--snapshot DIR/member/snap/db`, where DIR is its data directory',
+        'it is a learner, and serves no snapshot. To use its data, ' +
+        'stop it and give `--snapshot DIR/member/snap/db`, where DIR is its data directory',
       isTransient: false,
     });
   }

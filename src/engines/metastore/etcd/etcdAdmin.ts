@@ -27,9 +27,10 @@ const ELECTION_MS = 10_000;
 const SAVED = 'recovered.db';
 
 /**
- * Manages etcd members after the loss of their majority. A new cluster is always created by restoring a snapshot under
- * a new token, never by running `--force-new-cluster` on the member itself. That flag keeps the cluster id, so old
- * members can rejoin and revisions repeat with different values (see docs/operations/lost-etcd-majority.md).
+ * Manages etcd members after the loss of their majority. A new cluster is always created by restoring a
+ * snapshot under a new token, never by running `--force-new-cluster` on the member itself. That flag keeps
+ * the cluster id, so old members can rejoin and revisions repeat with different values (see
+ * docs/operations/lost-etcd-majority.md).
  */
 export class EtcdAdmin<Registers extends Closable, Held extends object>
   implements MetaStoreAdmin<Registers, SurvivorCopy & Held>
@@ -118,8 +119,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   }
 
   /**
-   * Restores the data directory once. The marker file `made` protects the run's later writes from a second restore.
-   * Without the marker, the restore may be incomplete and is repeated.
+   * Restores the data directory once. The marker file `made` protects the run's later writes from a second
+   * restore. Without the marker, the restore may be incomplete and is repeated.
    */
   async #prepare({ runId, from }: NewCluster, member: NewMember, made: string): Promise<void> {
     if (await isFile(made)) return;
@@ -154,8 +155,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     const listed = await this.#listed(through, member);
     // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
     const movedTo = listed === undefined ? await this.#control.clear(member, run) : undefined;
-    // After each membership change, etcd refuses to add a member ("unhealthy cluster") for a few seconds, until all
-    // members have reconnected.
+    // After each membership change, etcd refuses to add a member ("unhealthy cluster") for a few seconds,
+    // until all members have reconnected.
     if (listed === undefined)
       await this.#until(`add ${member.name}`, async () => {
         if ((await this.#listed(through, member)) === undefined)

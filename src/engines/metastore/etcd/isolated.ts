@@ -15,11 +15,16 @@ export interface NewMember {
 }
 
 interface IsolatedStart extends NewMember {
-  /** Set for a copy of a member's directory. etcd then forgets its dead peers and drops uncommitted entries. */
+  /**
+   * Set for a copy of a member's directory. etcd then forgets its dead peers and drops uncommitted entries.
+   */
   readonly forced?: boolean;
 }
 
-/** Runs an etcd that listens on private loopback ports, whatever addresses its data contains, while `use` runs. */
+/**
+ * Runs an etcd that listens on private loopback ports, whatever addresses its data contains, while `use`
+ * runs.
+ */
 export async function withIsolated<T>(
   { clock }: EtcdAdminOptions,
   calls: EtcdCalls,
@@ -50,18 +55,25 @@ function buildFlags({ dataDir, name, peerUrl, token, forced }: IsolatedStart, cl
     ...['--listen-client-urls', client, '--advertise-client-urls', client, '--listen-peer-urls', peer],
     ...['--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `${name}=${peerUrl}`],
     ...['--initial-cluster-token', token, '--initial-cluster-state', 'new'],
-    // With the default timeouts, the member would take one to two seconds to elect itself, for each copy that is read.
+    // With the default timeouts, the member would take one to two seconds to elect itself, for each copy that
+    // is read.
     ...['--heartbeat-interval', '10', '--election-timeout', '100'],
     ...(forced === true ? ['--force-new-cluster'] : []),
     ...['--logger', 'zap', '--log-outputs', 'stderr', '--log-level', 'error'],
   ];
 }
 
-/** The last line of a panic is only a stack frame. etcd panics if a learner is forced to form a cluster by itself. */
+/**
+ * The last line of a panic is only a stack frame. etcd panics if a learner is forced to form a cluster by
+ * itself.
+ */
 function describePanic(output: string): string | undefined {
   const reason = /^panic: (.*)$/m.exec(output)?.[1];
   if (reason === undefined) return undefined;
-  return `It panicked (${reason}), as it does on the directory of a learner. To use the member's database file alone, give \`--snapshot DIR/member/snap/db\``;
+  return (
+    `It panicked (${reason}), as it does on the directory of a learner. ` +
+    "To use the member's database file alone, give `--snapshot DIR/member/snap/db`"
+  );
 }
 
 const run = promisify(execFile);
@@ -71,8 +83,8 @@ const OUTPUT_BYTES = 1024 * 1024;
 const PACKAGES = { etcd: 'etcd-server', etcdctl: 'etcd-client', etcdutl: 'etcd-client' } as const;
 
 /**
- * Removes the user's etcd variables. They are not meant for our processes, and etcd rejects some settings that are
- * given twice.
+ * Removes the user's etcd variables. They are not meant for our processes, and etcd rejects some settings
+ * that are given twice.
  */
 export function cleanEnvironment(): NodeJS.ProcessEnv {
   const others = Object.entries(process.env).filter(([name]) => !/^ETCD(CTL)?_/.test(name));
@@ -82,7 +94,8 @@ export function cleanEnvironment(): NodeJS.ProcessEnv {
 }
 
 /**
- * Throws `PortError` with the last line of etcdctl's error output, or `E_PROGRAM_MISSING` if etcdctl is not installed.
+ * Throws `PortError` with the last line of etcdctl's error output, or `E_PROGRAM_MISSING` if etcdctl is not
+ * installed.
  */
 export async function etcdctl(
   args: readonly string[],
@@ -116,7 +129,9 @@ export function programFailed(program: keyof typeof PACKAGES, error: unknown): D
   if (code === 'ENOENT')
     return refusal('E_PROGRAM_MISSING', {
       message: `Cannot find \`${program}\` in PATH.`,
-      hint: `Install it (Debian, Ubuntu: \`apt-get install ${PACKAGES[program]}\`; macOS: \`brew install etcd\`), and run the command again.`,
+      hint:
+        `Install it (Debian, Ubuntu: \`apt-get install ${PACKAGES[program]}\`; macOS: ` +
+        '`brew install etcd`), and run the command again.',
       context: { program },
     });
   const text = (stderr ?? '').trim().split('\n').at(-1) ?? '';

@@ -10,14 +10,20 @@ import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { Run } from '../workDir.ts';
 
 /**
- * The part of the etcd driver that sends a request to one specific member. It rejects with an error whose message gives
- * the cause, and whose `reason` is `denied` if credentials or certificates are refused.
+ * The part of the etcd driver that sends a request to one specific member. It rejects with an error whose
+ * message gives the cause, and whose `reason` is `denied` if credentials or certificates are refused.
  */
 export type Gateway = Pick<EtcdGateway, 'ask' | 'close'>;
 
-/** The engine whose registers the etcd holds. It defines how to open the registers and how to read a copy of them. */
+/**
+ * The engine whose registers the etcd holds. It defines how to open the registers and how to read a copy of
+ * them.
+ */
 export interface Engine<Registers extends Closable, Held extends object> {
-  /** The key prefix of the engine's registers. If absent, `read` reports how many keys belong to the registers. */
+  /**
+   * The key prefix of the engine's registers. If absent, `read` reports how many keys belong to the
+   * registers.
+   */
   readonly prefix?: string;
   openRegisters(endpoints: readonly string[]): Registers;
   /** Reads as much as possible, even of damaged registers. `problems` are full sentences. */
@@ -39,13 +45,18 @@ export interface Found<Held extends object> {
 
 export interface EtcdAdminOptions {
   readonly members: readonly MemberConfig[];
-  /** The `ETCDCTL_…` variables for `etcdctl`. They may contain a password, so no other process receives them. */
+  /**
+   * The `ETCDCTL_…` variables for `etcdctl`. They may contain a password, so no other process receives them.
+   */
   readonly credentials: Readonly<Record<string, string>>;
   /** The directory for the copies, isolated members and saved clusters of all runs. */
   readonly workDir: string;
   /** The directory that records the members' processes. Set if vlog-dr may start and stop them. */
   readonly localRunDir?: string;
-  /** The configured request limit. Members that vlog-dr starts must accept the registers that the old ones held. */
+  /**
+   * The configured request limit. Members that vlog-dr starts must accept the registers that the old ones
+   * held.
+   */
   readonly maxRequestBytes?: number;
   /** Each address needs its own gateway, because a user's token from one etcd is not valid on another. */
   openGateway(endpoint: string): Gateway;
@@ -56,15 +67,20 @@ export interface EtcdAdminOptions {
 export type SavedCluster = { readonly file: string; readonly token: string };
 
 /**
- * Carries out actions on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the
- * operator does.
+ * Carries out actions on the members' hosts. vlog-dr does so itself if all members run on this machine;
+ * otherwise the operator does.
  */
 export interface MemberControl {
   /** How long to wait for an action to take effect. */
   readonly patienceMs: number;
-  /** Whether the member's process is known to have exited. Always false on hosts that the operator manages. */
+  /**
+   * Whether the member's process is known to have exited. Always false on hosts that the operator manages.
+   */
   hasEnded(member: MemberConfig): Promise<boolean>;
-  /** Stops any old member on these addresses and moves its data aside. Returns the data's new location, if known. */
+  /**
+   * Stops any old member on these addresses and moves its data aside. Returns the data's new location, if
+   * known.
+   */
   clear(member: MemberConfig, run: Run): Promise<string | undefined>;
   /** Restores the saved cluster into the member's data directory, and starts the member. */
   startFirst(member: MemberConfig, run: Run, saved: SavedCluster): Promise<void>;
@@ -87,7 +103,10 @@ export function memberFlags(member: MemberConfig, dataDir: string): string[] {
   ];
 }
 
-/** etcd can advertise a DNS name, but listens only on an IP address or `localhost`. For a name, it gets every interface. */
+/**
+ * etcd can advertise a DNS name, but listens only on an IP address or `localhost`. For a name, it gets every
+ * interface.
+ */
 function toListenUrl(url: string): string {
   const { hostname } = new URL(url);
   if (hostname === 'localhost' || isIP(hostname.replace(/^\[|\]$/g, '')) !== 0) return url;
@@ -131,7 +150,10 @@ async function newestReadable(store: MetaStore, logId: Chain['logId']): Promise<
   return newest;
 }
 
-/** Reads all of Restate's registers. They are only usable as a set, so one damaged register invalidates the copy. */
+/**
+ * Reads all of Restate's registers. They are only usable as a set, so one damaged register invalidates the
+ * copy.
+ */
 export async function registersIn(
   store: RegisterStore,
 ): Promise<{ registers: RegisterSet; problems: string[] }> {

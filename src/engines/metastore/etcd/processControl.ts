@@ -24,13 +24,13 @@ const SNAPSHOT_MS = 5_000;
 const POLL_MS = 20;
 
 /**
- * Controls members that run on this machine. A member is replaced in the following order, and every step leaves a trace
- * on disk that shows a later run that it was done:
+ * Controls members that run on this machine. A member is replaced in the following order, and every step
+ * leaves a trace on disk that shows a later run that it was done:
  *
  *   1. Stop the old process, so that nothing writes to the directory that is moved.
  *   2. Move the old directory aside, once (see `clearMember`).
- *   3. Restore into `<data>.<run>.new`, then write the marker `<name>.restored`, so that a partly restored directory is
- *      never started.
+ *   3. Restore into `<data>.<run>.new`, then write the marker `<name>.restored`, so that a partly restored
+ *      directory is never started.
  *   4. Move the new directory into place, and start the member.
  */
 export class LocalControl implements MemberControl {
@@ -72,8 +72,8 @@ export class LocalControl implements MemberControl {
     await makeDirectory(dirname(dataDirOf(member)));
     const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
     await this.#start(member, flags);
-    // The member's first request to the leader is lost when a snapshot arrives. A restart avoids the seven seconds that
-    // it would wait before retrying.
+    // The member's first request to the leader is lost when a snapshot arrives. A restart avoids the seven
+    // seconds that it would wait before retrying.
     if (!(await this.#hasSnapshot(member))) return;
     await this.#processes.stop(member.name, SNAPSHOT_MS);
     await this.#start(member, flags);
@@ -117,8 +117,9 @@ function dataDirOf({ name, dataDir }: MemberConfig): string {
 }
 
 /**
- * Controls members on hosts that vlog-dr cannot reach. It prints the exact commands for each host, and the run
- * continues once they take effect: the member's address reports the new cluster's id, and a read succeeds.
+ * Controls members on hosts that vlog-dr cannot reach. It prints the exact commands for each host, and the
+ * run continues once they take effect: the member's address reports the new cluster's id, and a read
+ * succeeds.
  */
 export class OperatorControl implements MemberControl {
   /** The operator needs time to read the instructions, reach the hosts and copy files. */
@@ -146,7 +147,8 @@ export class OperatorControl implements MemberControl {
     const dataDir = usualDataDir(member);
     this.#report(member, [
       `# copy ${file} from this machine to that host as recovered.db, then run:`,
-      `ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore recovered.db ${shellText(restoreFlags({ ...member, dataDir, token }))}`,
+      'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore recovered.db ' +
+        `${shellText(restoreFlags({ ...member, dataDir, token }))}`,
       '# start etcd with its previous settings (certificates, system user) and these flags:',
       `etcd ${shellText([...memberFlags(member, dataDir), ...firstFlags(member, token)])}`,
     ]);

@@ -12,8 +12,8 @@ import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
 const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-look-at' } as const;
 
 /**
- * Copies a survivor into `dir`, as a snapshot (`survivor.db`) or, for a `file` MetaStore, as a directory (`survivor`).
- * The copy gets its final name last, so a copy with that name is complete.
+ * Copies a survivor into `dir`, as a snapshot (`survivor.db`) or, for a `file` MetaStore, as a directory
+ * (`survivor`). The copy gets its final name last, so a copy with that name is complete.
  */
 export async function copySurvivor(
   options: EtcdAdminOptions,
@@ -46,8 +46,8 @@ export async function copySurvivor(
 }
 
 /**
- * Reads the copy in `dir`. An etcd snapshot is restored into a temporary directory and queried there, so the copy is
- * not modified.
+ * Reads the copy in `dir`. An etcd snapshot is restored into a temporary directory and queried there, so the
+ * copy is not modified.
  */
 export async function readCopy<Registers extends Closable, Held extends object>(
   options: EtcdAdminOptions,
@@ -150,7 +150,9 @@ async function assertEtcdData(path: string): Promise<void> {
   if ((await exists(join(path, 'member', 'snap', 'db'))) && (await exists(join(path, 'member', 'wal'))))
     return;
   throw new DrError('E_USAGE', {
-    message: `${path} is not the data directory of an etcd member (with member/snap and member/wal) or of a file MetaStore. Nothing was done.`,
+    message:
+      `${path} is not the data directory of an etcd member (with member/snap and member/wal) ` +
+      'or of a file MetaStore. Nothing was done.',
     hint: 'Use --snapshot for a file made by `etcdctl snapshot save`, or for a single member/snap/db file.',
   });
 }
@@ -164,7 +166,9 @@ async function assertNotOpen(path: string): Promise<void> {
   if (!locks.split('\n').some((line) => line.includes(`:${ino} `) && line.includes('WRITE'))) return;
   throw new DrError('E_STORE_LOCKED', {
     message: `An etcd process is running on ${path}, so a copy would be inconsistent. Nothing was done.`,
-    hint: 'A member that responds is read through its address. If a member does not respond because it is waiting for a majority, stop it first.',
+    hint:
+      'A member that responds is read through its address. ' +
+      'If a member does not respond because it is waiting for a majority, stop it first.',
   });
 }
 
@@ -179,9 +183,9 @@ const DIGEST_BYTES = 32;
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * Recomputes the digest that etcd appends to a snapshot, because `etcdctl snapshot status` does not detect a flipped
- * byte. Returns `none` if the file has no digest (a plain copy of `member/snap/db`), so that its integrity cannot be
- * checked.
+ * Recomputes the digest that etcd appends to a snapshot, because `etcdctl snapshot status` does not detect a
+ * flipped byte. Returns `none` if the file has no digest (a plain copy of `member/snap/db`), so that its
+ * integrity cannot be checked.
  */
 async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
   const handle = await open(path, 'r');

@@ -6,7 +6,9 @@ import { fsyncPath, makeDirectory, syncDirectory } from '../../../system/durable
 export const VERSION_DIR = 'version-2';
 
 const STATE_FILE = /^(snapshot|log)\.([\da-f]+)(\.\w+)?$/;
-/** The start of the clock from which epochs are derived. They must stay below 2^31, which lasts until 2088. */
+/**
+ * The start of the clock from which epochs are derived. They must stay below 2^31, which lasts until 2088.
+ */
 const EPOCH_ORIGIN_MS = Date.UTC(2020, 0, 1);
 const EPOCH_MARGIN = 1_000;
 
@@ -17,7 +19,10 @@ export interface StateFile {
   readonly zxid: bigint;
 }
 
-/** Lists the snapshots and transaction logs in a data directory, or in its `version-2` if that is given instead. */
+/**
+ * Lists the snapshots and transaction logs in a data directory, or in its `version-2` if that is given
+ * instead.
+ */
 export async function listStateFiles(dataDir: string): Promise<StateFile[]> {
   for (const dir of [join(dataDir, VERSION_DIR), dataDir]) {
     const files = (await readdir(dir).catch(() => [])).flatMap((name) => {
@@ -47,9 +52,10 @@ export async function createVersionDir(
 }
 
 /**
- * Chooses an epoch that is higher than that of every old member, including those that cannot be inspected. ZooKeeper
- * counts elections from zero, so an old epoch is far below the number of seconds since 2020. If the old ensemble was
- * itself created this way, its epoch has grown by one for each election since, which is slower than the clock.
+ * Chooses an epoch that is higher than that of every old member, including those that cannot be inspected.
+ * ZooKeeper counts elections from zero, so an old epoch is far below the number of seconds since 2020. If the
+ * old ensemble was itself created this way, its epoch has grown by one for each election since, which is
+ * slower than the clock.
  */
 export function chooseEpoch(nowMs: number, survivorZxid: bigint): number {
   const seconds = Math.floor((nowMs - EPOCH_ORIGIN_MS) / 1_000);
@@ -58,11 +64,13 @@ export function chooseEpoch(nowMs: number, survivorZxid: bigint): number {
 }
 
 /**
- * Writes the initial data of a new ensemble: one complete snapshot, relabelled as the first transaction of `epoch`.
+ * Writes the initial data of a new ensemble: one complete snapshot, relabelled as the first transaction of
+ * `epoch`.
  *
- * ZooKeeper has no cluster id, so the epoch is what fences the old members. A member with this data wins every election
- * against an old member and refuses to follow an old leader. The data includes no transaction log, so a leader cannot
- * mistake an old member's history for a prefix of its own, and replaces that member's state with a full snapshot.
+ * ZooKeeper has no cluster id, so the epoch is what fences the old members. A member with this data wins
+ * every election against an old member and refuses to follow an old leader. The data includes no transaction
+ * log, so a leader cannot mistake an old member's history for a prefix of its own, and replaces that member's
+ * state with a full snapshot.
  */
 export async function createSeed(dataDir: string, snapshot: StateFile, epoch: number): Promise<void> {
   const name = `snapshot.${(BigInt(epoch) << 32n).toString(16)}`;

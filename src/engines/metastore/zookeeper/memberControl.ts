@@ -15,15 +15,18 @@ export function seedDir({ dir }: Run): string {
   return join(dir, 'recovered');
 }
 
-/** Acts on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the operator does. */
+/**
+ * Acts on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the
+ * operator does.
+ */
 export interface MemberControl {
   /** How long to wait for `replace` to take effect. */
   readonly patienceMs: number;
   /** Whether the member's process is known to have exited. */
   hasEnded(member: ZooKeeperMemberConfig): Promise<boolean>;
   /**
-   * Stops the member, moves its data aside, and starts it with the run's seed. Returns the old data's new location, if
-   * it is known. It is idempotent within a run.
+   * Stops the member, moves its data aside, and starts it with the run's seed. Returns the old data's new
+   * location, if it is known. It is idempotent within a run.
    */
   replace(member: ZooKeeperMemberConfig, run: Run): Promise<string | undefined>;
 }
@@ -96,12 +99,15 @@ export class OperatorControl implements MemberControl {
     const host = [name === address ? [] : address, location ?? []].flat().join(', ');
     this.#reporter.note(
       [
-        `On the host of ${name}${host === '' ? '' : ` (${host})`}, unless you have already done this for run ${runId}:`,
-        `# copy the directory ${join(seed, VERSION_DIR)} from this machine to that host as ./recovered, then run:`,
+        `On the host of ${name}${host === '' ? '' : ` (${host})`}, ` +
+          `unless you have already done this for run ${runId}:`,
+        `# copy the directory ${join(seed, VERSION_DIR)} from this machine to that ` +
+          'host as ./recovered, then run:',
         'systemctl stop zookeeper',
         `[ ! -e ${current} ] || mv -T ${current} ${current}.${runId}.old`,
         `cp -rT recovered ${current} && chown -R --reference=${shellText([dataDir])} ${current}`,
-        `# if zoo.cfg sets a dataLogDir, move the ${VERSION_DIR} in it aside too; on a new disk, restore the myid file`,
+        `# if zoo.cfg sets a dataLogDir, move the ${VERSION_DIR} in it aside too; ` +
+          'on a new disk, restore the myid file',
         'systemctl start zookeeper',
       ].join('\n    '),
     );

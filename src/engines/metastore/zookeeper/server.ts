@@ -27,7 +27,10 @@ export interface ServerOptions {
 
 const MAIN_CLASS = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
 
-/** Debian's jar names its dependencies in its manifest, except for a logger and the parts of Netty that TLS needs. */
+/**
+ * Debian's jar names its dependencies in its manifest, except for a logger and the parts of Netty that TLS
+ * needs.
+ */
 const DEBIAN_JARS = [
   '/usr/share/java/zookeeper.jar',
   '/usr/share/java/slf4j-simple.jar',
@@ -57,7 +60,10 @@ export async function findZooKeeper(env: NodeJS.ProcessEnv = process.env): Promi
     : 'ZooKeeper is not installed';
   throw new DrError('E_PROGRAM_MISSING', {
     message: `${java === undefined ? 'ZooKeeper needs Java, and there is no `java` in PATH or JAVA_HOME' : noJars}. Nothing was started.`,
-    hint: 'Install ZooKeeper, which also installs Java (Debian, Ubuntu: `apt-get install zookeeper`; macOS: `brew install zookeeper`), or install Java and set ZOOKEEPER_HOME to an unpacked Apache ZooKeeper release.',
+    hint:
+      'Install ZooKeeper, which also installs Java (Debian, Ubuntu: ' +
+      '`apt-get install zookeeper`; macOS: `brew install zookeeper`), ' +
+      'or install Java and set ZOOKEEPER_HOME to an unpacked Apache ZooKeeper release.',
   });
 }
 
@@ -82,8 +88,8 @@ async function findJars(home: string): Promise<string | undefined> {
 }
 
 /**
- * Writes the configuration of the member `index` of an ensemble to `<dataDir>.cfg`, and returns the arguments for `java`.
- * Existing data is kept. The server listens only on loopback.
+ * Writes the configuration of the member `index` of an ensemble to `<dataDir>.cfg`, and returns the arguments
+ * for `java`. Existing data is kept. The server listens only on loopback.
  */
 export async function prepareZooKeeperServer(
   installed: ZooKeeperInstallation,

@@ -27,8 +27,12 @@ export async function copyDataDirectory(source: string, copy: string): Promise<v
   if (files.some(({ kind }) => kind === 'snapshot')) return await createVersionDir(copy, files);
   const listing = await readdir(source).catch((error: unknown) => reasonOf(error));
   throw refusal('E_USAGE', {
-    message: `${source} ${typeof listing === 'string' ? `cannot be read: ${listing}` : 'holds no ZooKeeper snapshot.'}`,
-    hint: "Pass a member's `dataDir`, which contains `version-2`. If the member has a separate `dataLogDir`, copy the files of both into one directory.",
+    message:
+      `${source} ` +
+      `${typeof listing === 'string' ? `cannot be read: ${listing}` : 'holds no ZooKeeper snapshot.'}`,
+    hint:
+      "Pass a member's `dataDir`, which contains `version-2`. " +
+      'If the member has a separate `dataLogDir`, copy the files of both into one directory.',
   });
 }
 
@@ -52,7 +56,10 @@ function withSession<T>(
   return use(session).finally(() => session.close());
 }
 
-/** Reverts the writes in a private copy that may never have been committed. Returns a sentence about them, if any. */
+/**
+ * Reverts the writes in a private copy that may never have been committed. Returns a sentence about them, if
+ * any.
+ */
 export function revertUnconfirmed(options: ZooKeeperMetaStoreOptions): Promise<string[]> {
   return withSession(options, async (session) => {
     const registers = new ZooKeeperRegisters(session, options.clusterId);
@@ -93,8 +100,9 @@ async function countOtherZnodes(session: ZooKeeperSession, root: string): Promis
 }
 
 /**
- * Checks whether a copy also holds the store of the ZooKeeper loglets. Such a copy must not seed a new ensemble: it may
- * lack acknowledged entries, seals and fences, and would still answer under the identity of the complete store.
+ * Checks whether a copy also holds the store of the ZooKeeper loglets. Such a copy must not seed a new
+ * ensemble: it may lack acknowledged entries, seals and fences, and would still answer under the identity of
+ * the complete store.
  */
 export async function holdsLoglets(
   options: ZooKeeperMetaStoreOptions,
@@ -109,6 +117,7 @@ export function unreadableMember(name: string): PortError {
   return new PortError('unavailable', {
     subject: `ZooKeeper member ${name}`,
     message:
-      'it serves no reads without a quorum. To use its data, copy its data directory to this machine and pass the copy with --data-dir',
+      'it serves no reads without a quorum. ' +
+      'To use its data, copy its data directory to this machine and pass the copy with --data-dir',
   });
 }

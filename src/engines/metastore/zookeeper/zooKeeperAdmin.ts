@@ -56,12 +56,13 @@ const ELECTION = { forMs: 10_000, everyMs: 200 };
 /** A private server that has just started may need longer than a production ensemble. */
 const COPY_TIMEOUT_MS = 30_000;
 const HOLDS_LOGLETS =
-  'It also holds ZooKeeper loglets, and may lack their latest entries and seals. Its chains are used as evidence, but it is not restored.';
+  'It also holds ZooKeeper loglets, and may lack their latest entries and seals. ' +
+  'Its chains are used as evidence, but it is not restored.';
 
 /**
- * Replaces a ZooKeeper ensemble that has lost its quorum. The registers are rebuilt in a private standalone server, on
- * a copy of a survivor's data. Its state becomes a seed (see `createSeed`) with which each member is restarted. The
- * members keep their addresses and configuration files.
+ * Replaces a ZooKeeper ensemble that has lost its quorum. The registers are rebuilt in a private standalone
+ * server, on a copy of a survivor's data. Its state becomes a seed (see `createSeed`) with which each member
+ * is restarted. The members keep their addresses and configuration files.
  */
 export class ZooKeeperAdmin implements MetaStoreAdmin {
   readonly kind = 'zookeeper';
@@ -94,7 +95,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     }));
   }
 
-  /** If a majority runs but does not serve, it is probably electing a leader, so this waits for the election. */
+  /**
+   * If a majority runs but does not serve, it is probably electing a leader, so this waits for the election.
+   */
   async observe(): Promise<readonly MemberStatus[]> {
     const observeAll = () => Promise.all(this.members.map((member) => this.#observe(member)));
     return await pollUntil(this.#options.clock, ELECTION, observeAll, (members) => {
@@ -212,7 +215,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       if (late !== undefined)
         throw new PortError('unavailable', {
           subject: `ZooKeeper ${late.name}`,
-          message: `it does not serve the new data at ${late.clientUrl} (${late.detail ?? 'it serves other data'})`,
+          message:
+            `it does not serve the new data at ${late.clientUrl} ` +
+            `(${late.detail ?? 'it serves other data'})`,
         });
       await markOpened(run);
     }
@@ -271,7 +276,9 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     const config = this.#configs.find((member) => member.name === name);
     if (config !== undefined) return config;
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `The plan names the ZooKeeper member ${name}, which is no longer in the configuration. That member was not changed.`,
+      message:
+        `The plan names the ZooKeeper member ${name}, which is no longer in the configuration. ` +
+        'That member was not changed.',
     });
   }
 

@@ -15,18 +15,21 @@ import { PastVersions, saveBeside, versionsInHistory } from './versions.ts';
 const ALARMING = 3;
 
 /**
- * Follows one log. Each check compares the register with the repository, and writes every later version in order. The
- * repository determines where to resume, so a killed follower loses nothing. A value that does not continue the
- * repository's history is saved separately, and never counts as a backup.
+ * Follows one log. Each check compares the register with the repository, and writes every later version in
+ * order. The repository determines where to resume, so a killed follower loses nothing. A value that does not
+ * continue the repository's history is saved separately, and never counts as a backup.
  */
 export class LogFollower {
   readonly status: LogStatus;
   readonly #deps: FollowDeps;
   readonly #alarms: Alarms;
-  /** True if the repository does not enforce create-if-absent, so that it must be checked for second writers. */
+  /**
+   * True if the repository does not enforce create-if-absent, so that it must be checked for second writers.
+   */
   readonly #isUnsafe: boolean;
   /**
-   * True if this follower wrote the last version, which suggests that no client in `required` mode writes them first.
+   * True if this follower wrote the last version, which suggests that no client in `required` mode writes
+   * them first.
    */
   #isFirst = false;
   #isResumed = false;
@@ -39,7 +42,10 @@ export class LogFollower {
     this.#isUnsafe = options.isUnsafe;
   }
 
-  /** Returns whether the check succeeded. The next check retries whatever failed. Ends early if it is told to stop. */
+  /**
+   * Returns whether the check succeeded. The next check retries whatever failed. Ends early if it is told to
+   * stop.
+   */
   async check(signal: AbortSignal): Promise<boolean> {
     const { logId } = this.status;
     try {
@@ -60,8 +66,8 @@ export class LogFollower {
   }
 
   /**
-   * The repository's chain and this machine's cached chain are taken *before* the register is read. A register that is
-   * older than either has then certainly gone backwards, whatever happened in between.
+   * The repository's chain and this machine's cached chain are taken *before* the register is read. A
+   * register that is older than either has then certainly gone backwards, whatever happened in between.
    */
   async #follow(signal: AbortSignal): Promise<void> {
     const { status } = this;
@@ -82,8 +88,8 @@ export class LogFollower {
     else this.#alarms.raise('backwards', status.logId, backwardsMessage(other.who, other.known, register));
     if (register === undefined) return;
     if (repository.state === 'older') return await this.#passed(register);
-    // Even if the register is older than this machine's cache, the repository may lack its versions and should get
-    // them.
+    // Even if the register is older than this machine's cache, the repository may lack its versions and
+    // should get them.
     if (repository.state === 'newer')
       for await (const chain of cluster.metaStore.history(status.logId, held && identityOf(held))) {
         await this.#keep(chain);
@@ -183,7 +189,8 @@ export class LogFollower {
       this.#alarms.once(
         'gap',
         chain.logId,
-        `Versions ${gaps.join(', ')} of log ${chain.logId} no longer exist anywhere. Later versions contain all of its segments that were not trimmed.`,
+        `Versions ${gaps.join(', ')} of log ${chain.logId} no longer exist anywhere. ` +
+          'Later versions contain all of its segments that were not trimmed.',
       );
   }
 
@@ -198,7 +205,8 @@ export class LogFollower {
           `${error.message} The register still has generation ${describeGeneration(generation)}.`,
         );
       case 'E_CONTRADICTION':
-        // Reload the newest snapshot, because later values must be compared with what the repository really has.
+        // Reload the newest snapshot, because later values must be compared with what the repository really
+        // has.
         await this.#resume();
         return await this.#keepBeside(chain);
       case 'E_SNAPSHOT_GAP':
@@ -214,8 +222,8 @@ export class LogFollower {
   }
 
   /**
-   * Handles a value that is older than the newest snapshot. Unless the repository has it, it belongs to another
-   * history.
+   * Handles a value that is older than the newest snapshot. Unless the repository has it, it belongs to
+   * another history.
    */
   async #passed(chain: Chain): Promise<void> {
     const there = await this.#deps.snapshots.find(chain);
@@ -231,19 +239,27 @@ export class LogFollower {
 }
 
 function lostMessage(who: string, known: Chain | undefined): string {
-  return `The register of log ${known?.logId} is empty, but ${who} has version ${known?.version}: the MetaStore lost it. The snapshots are untouched. Do not create the log again: run \`vlog-dr rebuild-metastore --from-loglets\`.`;
+  return (
+    `The register of log ${known?.logId} is empty, but ${who} has version ${known?.version}: ` +
+    'the MetaStore lost it. The snapshots are untouched. ' +
+    'Do not create the log again: run `vlog-dr rebuild-metastore --from-loglets`.'
+  );
 }
 
 function backwardsMessage(who: string, known: Chain | undefined, register: Chain): string {
   const place = (chain: Chain | undefined) =>
     `version ${chain?.version} of generation ${chain?.generation.number}`;
-  return `The MetaStore went backwards: the register of log ${register.logId} is at ${place(register)}, but ${who} has ${place(known)}. The snapshots are untouched, and the register's current value is not treated as a backup. Run \`vlog-dr assess\` before anything is written to this cluster.`;
+  return (
+    `The MetaStore went backwards: the register of log ${register.logId} is at ${place(register)}, ` +
+    `but ${who} has ${place(known)}. The snapshots are untouched, and the register's current value is ` +
+    'not treated as a backup. Run `vlog-dr assess` before anything is written to this cluster.'
+  );
 }
 
 /**
- * If a repository does not enforce create-if-absent, a second writer of a key is detected afterwards: the document
- * differs from the one read earlier, or the bucket has two versions of it. If the chain is the same, nothing is lost,
- * but a recovery must still know that a key can be written twice.
+ * If a repository does not enforce create-if-absent, a second writer of a key is detected afterwards: the
+ * document differs from the one read earlier, or the bucket has two versions of it. If the chain is the same,
+ * nothing is lost, but a recovery must still know that a key can be written twice.
  */
 async function detectSecondWriter(snapshots: Snapshots, alarms: Alarms, log: LogStatus): Promise<void> {
   const held = log.held;
@@ -266,7 +282,8 @@ async function detectSecondWriter(snapshots: Snapshots, alarms: Alarms, log: Log
 }
 
 const ADVICE =
-  'This bucket does not enforce create-if-absent, so recoveries cannot rely on its fence. Use a bucket that enforces it, or only one writer.';
+  'This bucket does not enforce create-if-absent, so recoveries cannot rely on its fence. ' +
+  'Use a bucket that enforces it, or only one writer.';
 
 function overwritten(held: SnapshotDocument, now: SnapshotDocument): string {
   const chains =

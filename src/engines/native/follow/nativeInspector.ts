@@ -44,7 +44,9 @@ interface NativeInspectorDeps {
   readonly keeper: Pick<PointKeeper, 'newest' | 'request'> | undefined;
 }
 
-/** Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster. */
+/**
+ * Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster.
+ */
 export class NativeInspector implements Inspector {
   readonly #points: PointList<Promised>;
   readonly #deps: NativeInspectorDeps;
@@ -170,8 +172,8 @@ export class NativeInspector implements Inspector {
   }
 
   /**
-   * The old identity is never written again. A repository that lost it may have lost snapshots and fences too, so a
-   * recovery must not take it for the complete repository that a log requires.
+   * The old identity is never written again. A repository that lost it may have lost snapshots and fences
+   * too, so a recovery must not take it for the complete repository that a log requires.
    */
   async #replaceIdentity(chains: readonly Chain[]): Promise<void> {
     await ownRepository(this.#deps.snapshots, chains.flatMap(toRequirement));

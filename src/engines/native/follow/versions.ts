@@ -22,9 +22,9 @@ interface PastVersionsDeps {
 }
 
 /**
- * Supplies past versions of a chain, which must be requested in ascending order. It tries the MetaStore's history
- * first. A version that is missing there is reconstructed from the descriptors on the LogServers, either exactly or not
- * at all. The LogServers are queried at most once, and only if that is needed.
+ * Supplies past versions of a chain, which must be requested in ascending order. It tries the MetaStore's
+ * history first. A version that is missing there is reconstructed from the descriptors on the LogServers,
+ * either exactly or not at all. The LogServers are queried at most once, and only if that is needed.
  */
 export class PastVersions {
   readonly reconstructed: number[] = [];
@@ -53,7 +53,10 @@ export class PastVersions {
   }
 }
 
-/** Reads the descriptors of the chain's loglets from their nodesets. Descriptors with a wrong digest are skipped. */
+/**
+ * Reads the descriptors of the chain's loglets from their nodesets. Descriptors with a wrong digest are
+ * skipped.
+ */
 async function readDescriptors(
   chain: Chain,
   logServers: ReadonlyMap<ServerId, LogServer>,
@@ -81,8 +84,8 @@ async function heldBy(server: LogServer, logletIds: readonly LogletId[]): Promis
 type PastVersion = (version: number) => Promise<Chain | undefined>;
 
 /**
- * Supplies past versions, which must be requested in ascending order. The MetaStore's history is read once, as far as
- * needed.
+ * Supplies past versions, which must be requested in ascending order. The MetaStore's history is read once,
+ * as far as needed.
  */
 export function versionsInHistory(
   { metaStore, reporter }: { readonly metaStore: MetaStore; readonly reporter: Reporter },
@@ -113,8 +116,8 @@ export function versionsInHistory(
 }
 
 /**
- * Saves a value of the register that does not continue the history in the repository (or at `who`). Both histories are
- * kept, but only the first counts as a backup. Returns the message for the operator.
+ * Saves a value of the register that does not continue the history in the repository (or at `who`). Both
+ * histories are kept, but only the first counts as a backup. Returns the message for the operator.
  */
 export async function saveBeside(
   snapshots: Snapshots,
@@ -122,17 +125,22 @@ export async function saveBeside(
   who = snapshots.repository.url,
 ): Promise<string> {
   const key = await snapshots.keepDivergent(chain);
-  return `Version ${chain.version} of log ${chain.logId} in the register neither matches nor continues the chain that ${who} has. It was saved as ${key} in ${snapshots.repository.url}, but is not treated as a backup. Two control planes may be running: run \`vlog-dr assess\`.`;
+  return (
+    `Version ${chain.version} of log ${chain.logId} in the register neither matches nor ` +
+    `continues the chain that ${who} has. It was saved as ${key} in ${snapshots.repository.url}, ` +
+    'but is not treated as a backup. Two control planes may be running: run `vlog-dr assess`.'
+  );
 }
 
 /**
- * The input for reconstructing a version that the MetaStore no longer has, from neighbouring versions and loglet
- * descriptors. There are two methods, and each gives either the exact chain or nothing:
+ * The input for reconstructing a version that the MetaStore no longer has, from neighbouring versions and
+ * loglet descriptors. There are two methods, and each gives either the exact chain or nothing:
  *
- *   - The loglet that this version installed records the digest of the chain that it extended. Extending exactly that
- *     chain repeats the reconfiguration. The later chain proves that this loglet was installed, and not a rival.
- *   - The loglet that the *next* version installed records the digest of this version, which rules out every other
- *     candidate.
+ *   - The loglet that this version installed records the digest of the chain that it extended. Extending
+ *     exactly that chain repeats the reconfiguration. The later chain proves that this loglet was installed,
+ *     and not a rival.
+ *   - The loglet that the *next* version installed records the digest of this version, which rules out every
+ *     other candidate.
  */
 interface Forgotten {
   readonly version: number;
@@ -167,8 +175,8 @@ function isIn(chain: Chain, { logletId }: Descriptor): boolean {
 }
 
 /**
- * Yields every chain that the version could have been, given the segments installed by then. Only one matches the
- * digest.
+ * Yields every chain that the version could have been, given the segments installed by then. Only one matches
+ * the digest.
  */
 function* candidates(forgotten: Forgotten): Generator<Chain> {
   const { version, below, above, descriptors } = forgotten;
@@ -196,14 +204,16 @@ function* candidates(forgotten: Forgotten): Generator<Chain> {
 
 function lastIndexes({ version, below, above, descriptors }: Forgotten, installed?: Descriptor): number[] {
   if (installed !== undefined) return [installed.index];
-  // This version installed no loglet (a trim, for example), so its last segment precedes the next one installed.
+  // This version installed no loglet (a trim, for example), so its last segment precedes the next one
+  // installed.
   const later = descriptors.filter((one) => belongsTo(one, above, version + 1)).map((one) => one.index - 1);
   const held = sameAs(below, above) ? below?.segments.at(-1)?.index : undefined;
   return [...new Set([...later, ...(held === undefined ? [] : [held])])];
 }
 
 /**
- * Returns the segments that are not entirely below the trim point, as `trimChain` leaves them. The last one has no end.
+ * Returns the segments that are not entirely below the trim point, as `trimChain` leaves them. The last one
+ * has no end.
  */
 function segmentsUpTo(
   last: number,

@@ -10,8 +10,8 @@ export class ArchiveClock extends ClusterClock {
   #bug: { readonly error: unknown } | undefined;
 
   /**
-   * Throws `PortError` if no node has ever reported its time. Later readings are taken in the background, and if they
-   * fail, the time continues from the last one.
+   * Throws `PortError` if no node has ever reported its time. Later readings are taken in the background, and
+   * if they fail, the time continues from the last one.
    */
   async refresh(addresses: readonly string[]): Promise<void> {
     if (this.#bug !== undefined) throw this.#bug.error;

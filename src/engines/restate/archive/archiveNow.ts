@@ -13,8 +13,9 @@ const PATIENCE_MS = 30_000;
 const RETRY_MS = 200;
 
 /**
- * Archives every record that was committed before this call, or before `notBefore` by the nodes' clocks. It is safe while a follower runs. Throws `PortError` if a
- * log cannot be read to its tail; the records that were archived until then remain.
+ * Archives every record that was committed before this call, or before `notBefore` by the nodes' clocks. It
+ * is safe while a follower runs. Throws `PortError` if a log cannot be read to its tail; the records that
+ * were archived until then remain.
  */
 export async function archiveNow(
   deps: ArchiverDeps & { readonly signal?: AbortSignal | undefined; readonly notBefore?: number },

@@ -24,7 +24,9 @@ export interface FoundTails {
   readonly problems: readonly string[];
 }
 
-/** Finds the intact archived records that continue each log where its surviving records end. Changes nothing. */
+/**
+ * Finds the intact archived records that continue each log where its surviving records end. Changes nothing.
+ */
 export async function findArchivedTails(search: TailSearch): Promise<FoundTails> {
   try {
     const reader = await search.archive.openNewest();
@@ -46,7 +48,8 @@ async function searchHistory(search: TailSearch, reader: HistoryReader): Promise
     const segments = log.segments.map(({ segment }) => segment);
     if (!isContinuedBy(extent, segments) || (await differsFromSurvivors(search, reader, log, extent))) {
       problems.push(
-        `The archived records of log ${logId} are not used, because they do not match its chain and its surviving records.`,
+        `The archived records of log ${logId} are not used, ` +
+          'because they do not match its chain and its surviving records.',
       );
       continue;
     }
@@ -59,7 +62,9 @@ async function searchHistory(search: TailSearch, reader: HistoryReader): Promise
   return { reader, tails, problems };
 }
 
-/** Two restores of one backup have the same chains, so the newest record that both sides hold is compared too. */
+/**
+ * Two restores of one backup have the same chains, so the newest record that both sides hold is compared too.
+ */
 async function differsFromSurvivors(
   { records, stored }: TailSearch,
   reader: HistoryReader,

@@ -68,14 +68,16 @@ type Outcome = { readonly before: LogExtent } & (Read | Exclude<LogStep, { kind:
 const ROUND_BYTES = 4 * 1024 * 1024;
 const MIN_LOG_BYTES = 64 * 1024;
 const LOGS_AT_A_TIME = 32;
-/** While the logs are idle, an empty batch is written this often, to show that the archive is still complete. */
+/**
+ * While the logs are idle, an empty batch is written this often, to show that the archive is still complete.
+ */
 const HEARTBEAT_MS = 5_000;
 /** Two archivers may disagree about the nodes' time by less than this. */
 const SET_BACK_MS = 30_000;
 
 /**
- * Copies the committed records of all logs into the repository, one round at a time. It continues the newest history if
- * the cluster does, and begins a new one otherwise. Several archivers may run at once.
+ * Copies the committed records of all logs into the repository, one round at a time. It continues the newest
+ * history if the cluster does, and begins a new one otherwise. Several archivers may run at once.
  */
 export class Archiver {
   /** The time of the nodes, once a round has read it. */
@@ -102,7 +104,9 @@ export class Archiver {
     return this.#watch.cachedVersions;
   }
 
-  /** Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again. */
+  /**
+   * Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again.
+   */
   async runRound(): Promise<Round> {
     const began = this.clock.monotonic();
     const view = await this.#watch.poll();
@@ -110,8 +114,9 @@ export class Archiver {
     const at = this.clock.timeAt(began);
     if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
     const session = this.#session;
-    // A rollback may have lost records that only another archiver has stored. This one must then not store other records
-    // under the same LSNs, so it continues from the furthest end, and compares that with the cluster.
+    // A rollback may have lost records that only another archiver has stored. This one must then not store
+    // other records under the same LSNs, so it continues from the furthest end, and compares that with the
+    // cluster.
     if (session.revision !== view.revision && (await session.writer.isOvertaken()))
       return await this.#attach(view);
     session.revision = view.revision;
@@ -127,7 +132,8 @@ export class Archiver {
       const { history } = session.writer;
       storedBytes = await session.writer.append(runs, {
         ...(completeUntil === undefined ? keepEnd(history) : { completeUntil, ...chooseEpoch(history, at) }),
-        // This must ascend even if an earlier follower's clock was ahead, or the history would not count as followed.
+        // This must ascend even if an earlier follower's clock was ahead, or the history would not count as
+        // followed.
         ...(this.#isFollower && { followedAt: Math.max(at, (history.followedAt ?? 0) + 1) }),
         logs: reads.map(({ extent }) => extent),
       });
@@ -177,7 +183,9 @@ export class Archiver {
     });
   }
 
-  /** Resumes the newest history. The next round checks whether the cluster's logs still continue that history. */
+  /**
+   * Resumes the newest history. The next round checks whether the cluster's logs still continue that history.
+   */
   async #attach(view: ClusterView): Promise<Round> {
     await this.close();
     const archive = new RecordArchive(this.#deps.repository, view.nodes.fingerprint);
@@ -216,8 +224,8 @@ export class Archiver {
     const found: Omit<HistoryStart, 'at'> = hasDiverged
       ? { reason: 'diverged', gaps: [], ...(rolledBack.length > 0 && { rolledBack }) }
       : { reason: 'gap', gaps };
-    // If the old history was never complete, nothing could be restored from it, so the new history inherits the reason
-    // why it began.
+    // If the old history was never complete, nothing could be restored from it, so the new history inherits
+    // the reason why it began.
     const why = completeUntil === undefined && !hasDiverged ? start : found;
     return await this.#begin(archive, view, { ...why, number: number + 1, logs });
   }
@@ -277,9 +285,9 @@ export class Archiver {
 }
 
 /**
- * Chooses where a log starts in the new history that follows a gap. If the gap is in the backlog, the log skips ahead
- * to its last segment. An earlier recovery may have left many holes in the backlog, and each hole would otherwise end
- * another history.
+ * Chooses where a log starts in the new history that follows a gap. If the gap is in the backlog, the log
+ * skips ahead to its last segment. An earlier recovery may have left many holes in the backlog, and each hole
+ * would otherwise end another history.
  */
 function skipGap(view: ClusterView, { before, ...step }: Outcome, isBacklog: boolean): LogExtent {
   if (step.kind !== 'gap') return { ...before, from: before.next };
@@ -297,7 +305,10 @@ function keepEnd(history: History): Pick<History, 'recordsUntil'> {
   return isFirstFormat ? { recordsUntil: Math.max(0, findEndByRecords(history)) } : {};
 }
 
-/** Begins a new epoch if the nodes' clocks were set back, so that the history does not claim to reach the future. */
+/**
+ * Begins a new epoch if the nodes' clocks were set back, so that the history does not claim to reach the
+ * future.
+ */
 function chooseEpoch(
   { clockEpoch, completeUntil = 0 }: History,
   at: number,

@@ -17,7 +17,9 @@ import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.
 
 /** The chains and the nodes of a cluster at one moment. */
 export interface ClusterView {
-  /** Increases whenever a node's registers were read again. The logs may then belong to a restored cluster. */
+  /**
+   * Increases whenever a node's registers were read again. The logs may then belong to a restored cluster.
+   */
   readonly revision: number;
   readonly nodes: NodesConfiguration;
   readonly logs: ReadonlyMap<number, readonly Segment[]>;
@@ -47,8 +49,8 @@ const STALE_MS = 5_000;
 const RECENT_MS = 1_000;
 
 /**
- * Follows the chains through the nodes' caches. The metadata store is not used, because logs keep accepting records
- * while it is down, and because a node reveals with one cheap call whether its cache has changed.
+ * Follows the chains through the nodes' caches. The metadata store is not used, because logs keep accepting
+ * records while it is down, and because a node reveals with one cheap call whether its cache has changed.
  */
 export class ClusterWatch {
   readonly #deps: WatchDeps;
@@ -66,8 +68,8 @@ export class ClusterWatch {
   }
 
   /**
-   * A text that changes whenever a node reports another version of any register that it caches, or stops answering. It
-   * is `undefined` if the nodes have not been polled recently.
+   * A text that changes whenever a node reports another version of any register that it caches, or stops
+   * answering. It is `undefined` if the nodes have not been polled recently.
    */
   get cachedVersions(): string | undefined {
     const isRecent = this.#deps.clock.now() - this.#polledAt <= RECENT_MS;
@@ -76,7 +78,10 @@ export class ClusterWatch {
       : undefined;
   }
 
-  /** Throws `PortError` if no node that has joined answers, and `E_WRONG_CLUSTER` if only another cluster does. */
+  /**
+   * Throws `PortError` if no node that has joined answers, and `E_WRONG_CLUSTER` if only another cluster
+   * does.
+   */
   async poll(): Promise<ClusterView> {
     const { cluster, clock } = this.#deps;
     if (this.#caches.size === 0)
@@ -145,7 +150,8 @@ export class ClusterWatch {
     const reachable = new Map(own.map(({ id, address }) => [id, address]));
     for (const { id, address, storageState } of nodes.nodes)
       if (!reachable.has(id) && storageState !== 'disabled') this.#addresses.add(normalAddress(address));
-    // The seal of an inspection lies far beyond the log's end, so it says nothing about which records are committed.
+    // The seal of an inspection lies far beyond the log's end, so it says nothing about which records are
+    // committed.
     const logs = new Map([...chains.logs].map(([logId, segments]) => [logId, withoutHold(segments)]));
     return { revision: this.#revision, nodes, logs, reachable };
   }
@@ -154,7 +160,9 @@ export class ClusterWatch {
     if (other === undefined)
       return new PortError('unavailable', { subject: 'read the chains', message: this.#failure });
     return new DrError('E_WRONG_CLUSTER', {
-      message: `The nodes belong to cluster ${other.clusterName} with fingerprint ${other.fingerprint}, which is not the configured one. No record was archived.`,
+      message:
+        `The nodes belong to cluster ${other.clusterName} with fingerprint ${other.fingerprint}, ` +
+        'which is not the configured one. No record was archived.',
     });
   }
 }

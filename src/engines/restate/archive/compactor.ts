@@ -2,7 +2,9 @@ import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
 import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 
-/** Together these bound the number of batches that a reader downloads, and the memory of readers and writers. */
+/**
+ * Together these bound the number of batches that a reader downloads, and the memory of readers and writers.
+ */
 const COMPACT_EVERY_MS = 5 * 60_000;
 const COMPACT_BYTES = 8 * 1024 * 1024;
 const MAX_PENDING_BYTES = 3 * COMPACT_BYTES;
@@ -49,7 +51,10 @@ export class Compactor {
     this.#checkedAt = 0;
   }
 
-  /** Compacts if that is due, and waits for all background work. A failure loses nothing, because the batches remain. */
+  /**
+   * Compacts if that is due, and waits for all background work. A failure loses nothing, because the batches
+   * remain.
+   */
   async finish(): Promise<void> {
     await this.#compacting;
     this.#start();
@@ -88,7 +93,9 @@ export class Compactor {
     if (!isPortError(failure, 'denied')) return;
     this.#mayDelete = false;
     this.#deps.reporter.warn(
-      `Compacted batches of the record archive cannot be deleted (${failure.message}). They stay until a prune can delete them. If this account may not delete, run \`vlog-dr backups prune\` regularly with one that may.`,
+      `Compacted batches of the record archive cannot be deleted (${failure.message}). ` +
+        'They stay until a prune can delete them. ' +
+        'If this account may not delete, run `vlog-dr backups prune` regularly with one that may.',
     );
   }
 

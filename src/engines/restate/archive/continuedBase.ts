@@ -7,12 +7,13 @@ import { type BaseDeps, takeBase } from '../backup/base.ts';
 import { RollbackGuard } from './rollbacks.ts';
 
 /**
- * Takes a base, and writes it only if the record archive is still in the history `number` afterwards, and continues it. `awaitArchive` returns the current history once
- * that history is complete up to the given time.
+ * Takes a base, and writes it only if the record archive is still in the history `number` afterwards, and
+ * continues it. `awaitArchive` returns the current history once that history is complete up to the given
+ * time.
  *
- * A base must not be written before the archive has caught up with it. Otherwise a recovery could end a log between the
- * end of the archive and the end of the base, and the history would then continue with records that do not match the
- * base.
+ * A base must not be written before the archive has caught up with it. Otherwise a recovery could end a log
+ * between the end of the archive and the end of the base, and the history would then continue with records
+ * that do not match the base.
  */
 export async function takeContinuedBase(
   deps: BaseDeps,
@@ -37,8 +38,12 @@ function explainMismatch(base: Omit<Base, 'digest'>, history: History | undefine
   const log = base.logs.find(({ logId, from }) => (findExtent(history, logId)?.from ?? from + 1n) > from);
   if (log !== undefined && log.snapshot === undefined)
     return new DrError('E_CONFIG', {
-      message: `The first records of log ${log.logId} are no longer available, so a restore needs a snapshot of its partition.`,
-      hint: 'Give Restate a `worker.snapshots.destination`, and set `partitionSnapshots` to the same location.',
+      message:
+        `The first records of log ${log.logId} are no longer available, ` +
+        'so a restore needs a snapshot of its partition.',
+      hint:
+        'Give Restate a `worker.snapshots.destination`, ' +
+        'and set `partitionSnapshots` to the same location.',
     });
   return new DrError('E_BAD_DATA', {
     message: 'The archived records do not continue the snapshots yet, because a partition is behind its log.',

@@ -35,8 +35,8 @@ export type LogStep =
   | { readonly kind: 'diverged' };
 
 /**
- * Consecutive records of a loglet. If there are none and waiting cannot help, `resumesAt` is the LSN at which to
- * continue.
+ * Consecutive records of a loglet. If there are none and waiting cannot help, `resumesAt` is the LSN at which
+ * to continue.
  */
 interface LogletRead {
   readonly records: readonly StoredRecord[];
@@ -120,7 +120,10 @@ export class LogTailer {
     };
   }
 
-  /** Reads one record. It is `none` if the log ends before it, and `trimmed` if no node can supply it any longer. */
+  /**
+   * Reads one record. It is `none` if the log ends before it, and `trimmed` if no node can supply it any
+   * longer.
+   */
   async readOne(
     view: ClusterView,
     lsn: bigint,
@@ -131,8 +134,9 @@ export class LogTailer {
   }
 
   /**
-   * Finds an LSN below which every record is committed. The tail of a sealed loglet counts only once the chain states
-   * it, because a seal that loses the race for the chain may have raised the tail on the log-servers.
+   * Finds an LSN below which every record is committed. The tail of a sealed loglet counts only once the
+   * chain states it, because a seal that loses the race for the chain may have raised the tail on the
+   * log-servers.
    */
   async #findTail(
     { reachable }: ClusterView,
@@ -154,7 +158,10 @@ export class LogTailer {
     return { committed: copies.some(({ sealed }) => sealed) ? base : base + reported - 1n, isExact: false };
   }
 
-  /** Two restores of the same backup have the same segments but different records, so the chain alone cannot tell them apart. */
+  /**
+   * Two restores of the same backup have the same segments but different records, so the chain alone cannot
+   * tell them apart.
+   */
   async #compareLast(
     view: ClusterView,
     segments: readonly Segment[],
@@ -174,7 +181,10 @@ export class LogTailer {
     return 'same';
   }
 
-  /** Reads from the LSN `from` on. Each record is only on a write quorum, so the copies of several nodes may be needed. */
+  /**
+   * Reads from the LSN `from` on. Each record is only on a write quorum, so the copies of several nodes may
+   * be needed.
+   */
   async #read(
     { reachable, nodes }: ClusterView,
     { logletId, base, nodeset }: Loglet,
@@ -240,7 +250,10 @@ export function emptyExtent(logId: number, segments: readonly Segment[], from: b
   return { logId, from, next: from, ...(last && { last }) };
 }
 
-/** Whether the last archived record is still in the segment from which it was read, or was trimmed together with it. */
+/**
+ * Whether the last archived record is still in the segment from which it was read, or was trimmed together
+ * with it.
+ */
 function hasSameSegment(segments: readonly Segment[], { next, last }: LogExtent): boolean {
   if (last === undefined) return true;
   const holder = segments.findLast(({ base }) => base < next);
@@ -260,7 +273,9 @@ function requireLoglet(segment: Segment | undefined): Loglet {
   if (segment?.kind === 'replicated') return segment;
   throw new NotOffered({
     subject: 'archive the records',
-    message: `only replicated logs can be archived, and this one has a segment of the kind "${segment?.kind === 'other' ? segment.name : segment?.kind}"`,
+    message:
+      'only replicated logs can be archived, ' +
+      `and this one has a segment of the kind "${segment?.kind === 'other' ? segment.name : segment?.kind}"`,
   });
 }
 

@@ -18,8 +18,8 @@ type RefillDeps = Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> & {
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
 /**
- * Replaces the lost chunks of snapshots and records, as far as Restate still has their content. Returns the keys of the
- * problems that are solved.
+ * Replaces the lost chunks of snapshots and records, as far as Restate still has their content. Returns the
+ * keys of the problems that are solved.
  */
 export async function repairArchive(
   deps: RefillDeps & { readonly partitionSnapshots?: Repository | undefined },

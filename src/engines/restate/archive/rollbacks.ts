@@ -31,9 +31,10 @@ export class RollbackGuard {
   }
 
   /**
-   * Checks a snapshot that was not just taken. After a volume has gone back in time, the newest snapshot in Restate's
-   * destination may contain lost records, and Restate keeps it as the newest until the log has passed its LSN. Such a
-   * snapshot is older than the record that now has its last LSN, or there is no such record.
+   * Checks a snapshot that was not just taken. After a volume has gone back in time, the newest snapshot in
+   * Restate's destination may contain lost records, and Restate keeps it as the newest until the log has
+   * passed its LSN. Such a snapshot is older than the record that now has its last LSN, or there is no such
+   * record.
    *
    * If that record was trimmed, the archive's copy can still show that the snapshot is stale. It cannot show
    * the opposite, because the copy may itself be from before the rollback.
@@ -52,8 +53,8 @@ export class RollbackGuard {
   }
 
   /**
-   * Runs `work`, and returns whether the logs then still have their last records before `end`. The archive notices a
-   * rollback only if it loses archived records. `at` is the time by which the ends had been read.
+   * Runs `work`, and returns whether the logs then still have their last records before `end`. The archive
+   * notices a rollback only if it loses archived records. `at` is the time by which the ends had been read.
    */
   async keepsEnds(logs: readonly BaseLog[], work: () => Promise<void>, at = Infinity): Promise<boolean> {
     const readAll = () =>
@@ -61,7 +62,8 @@ export class RollbackGuard {
     const clock = steadyClock(this.#deps.clock);
     const began = clock.now();
     const before = await readAll();
-    // If the first reading had to wait, the rollback may have come before it. Its records are then later than the base.
+    // If the first reading had to wait, the rollback may have come before it. Its records are then later than
+    // the base.
     const isLater = before.some(
       (one) => typeof one === 'bigint' && Number(one / 1_000_000n) > at + TOLERANCE_MS,
     );
@@ -98,7 +100,11 @@ export class RollbackGuard {
 
 export function staleSnapshotError(url: string, partitionId: number, lsn: bigint): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `The newest snapshot of partition ${partitionId} contains records that its log no longer has, because the log went back in time. No base was written.`,
-    hint: `Restate replaces that snapshot only after the log has passed record ${lsn}. To continue at once, rename ${partitionId}/latest.json in ${url}.`,
+    message:
+      `The newest snapshot of partition ${partitionId} contains records that its log no longer has, ` +
+      'because the log went back in time. No base was written.',
+    hint:
+      `Restate replaces that snapshot only after the log has passed record ${lsn}. ` +
+      `To continue at once, rename ${partitionId}/latest.json in ${url}.`,
   });
 }

@@ -22,7 +22,10 @@ export const archiveProblemSchema = z.object({
   records: logRangeSchema.exactOptional(),
 });
 
-/** The record archive of a Restate cluster, as commands print it. Times are in milliseconds since 1970, by the nodes' clocks. */
+/**
+ * The record archive of a Restate cluster, as commands print it. Times are in milliseconds since 1970, by the
+ * nodes' clocks.
+ */
 export const archiveReportSchema = z.object({
   /** Oldest first. A new history begins after a gap, and after a recovery that reuses LSNs. */
   histories: z.array(
@@ -34,9 +37,14 @@ export const archiveReportSchema = z.object({
       gaps: z.array(logRangeSchema),
       /** The logs that had lost archived records when this history began. */
       rolledBack: z.array(z.string()),
-      /** All records that were committed before this time are archived. `null` until the follower has caught up. */
+      /**
+       * All records that were committed before this time are archived. `null` until the follower has caught
+       * up.
+       */
       completeUntil: z.number().nullable(),
-      /** Whether `backup --follow --data` has written to this history, and was not stopped permanently since. */
+      /**
+       * Whether `backup --follow --data` has written to this history, and was not stopped permanently since.
+       */
       isFollowed: z.boolean(),
       logs: z.array(logRangeSchema),
     }),
@@ -73,10 +81,16 @@ export function describeRollback(logIds: readonly (number | string)[]): string {
   const named = logIds.slice(0, MOST_GAPS_NAMED).join(', ');
   const more = logIds.length > MOST_GAPS_NAMED ? ` and ${logIds.length - MOST_GAPS_NAMED} more` : '';
   const logs = inflect(logIds.length, `Log ${named} has`, `Logs ${named}${more} have`);
-  return `${logs} gone back in time: the cluster no longer has records that it had acknowledged. Unless you restored it or accepted a loss, a volume was replaced by an older copy.`;
+  return (
+    `${logs} gone back in time: the cluster no longer has records that it had acknowledged. ` +
+    'Unless you restored it or accepted a loss, a volume was replaced by an older copy.'
+  );
 }
 
-/** Describes the archive from listings, without downloading its chunks. Returns `undefined` if nothing was ever archived. */
+/**
+ * Describes the archive from listings, without downloading its chunks. Returns `undefined` if nothing was
+ * ever archived.
+ */
 export async function describeArchive(archive: RecordArchive): Promise<ArchiveReport | undefined> {
   const { repository, fingerprint } = archive;
   const check = new ArchiveCheck(await KnownDamage.read(repository, fingerprint), fingerprint);

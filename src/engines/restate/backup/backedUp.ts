@@ -11,7 +11,10 @@ import type { RestateDeps } from '../observe/observe.ts';
 import { decodeSet } from '../observe/observeLogs.ts';
 import { listRegisters } from '../restore/source.ts';
 
-/** A summary of one cluster's backups. It is read from a few documents, and does not verify the objects that they name. */
+/**
+ * A summary of one cluster's backups. It is read from a few documents, and does not verify the objects that
+ * they name.
+ */
 export interface BackedUp {
   readonly fingerprint: bigint;
   readonly repository: string;
@@ -25,8 +28,9 @@ export interface BackedUp {
 }
 
 /**
- * Summarizes the backups of the configured cluster. Without a configured fingerprint, this is the newest cluster of
- * that name in the repository. Returns `undefined` if there is no repository, or no single such cluster.
+ * Summarizes the backups of the configured cluster. Without a configured fingerprint, this is the newest
+ * cluster of that name in the repository. Returns `undefined` if there is no repository, or no single such
+ * cluster.
  */
 export async function readBackedUp({
   backups,
@@ -39,7 +43,9 @@ export async function readBackedUp({
   return only && others.length === 0 ? await summarizeBackups(backups, only.fingerprint) : undefined;
 }
 
-/** Runs a read of the repository, and returns the reason instead if the repository is unreachable or damaged. */
+/**
+ * Runs a read of the repository, and returns the reason instead if the repository is unreachable or damaged.
+ */
 export async function orUnreadable<T>(read: () => Promise<T>): Promise<{ value?: T; problem?: string }> {
   try {
     return { value: await read() };
@@ -58,7 +64,8 @@ export async function summarizeBackups(backups: SetBackups, fingerprint: bigint)
     readData(backups, fingerprint),
     readPointEnds(backups, fingerprint),
   ]);
-  // A restored cluster that has no base of its own yet is restored from the data of the cluster that it replaced.
+  // A restored cluster that has no base of its own yet is restored from the data of the cluster that it
+  // replaced.
   let { until } = own;
   if (until === undefined)
     for await (const ancestor of listLineage(repository, fingerprint))
@@ -100,7 +107,10 @@ export async function readNewestRegisters(
   return undefined;
 }
 
-/** A log has reached the start of its last segment. It also has a record if it has had a leader, which announces itself. */
+/**
+ * A log has reached the start of its last segment. It also has a record if it has had a leader, which
+ * announces itself.
+ */
 function listImpliedEnds({ chains, epochs }: FoundSet): BackedUpEnd[] {
   return [...(chains?.logs ?? [])].flatMap(([logId, segments]) => {
     const last = segments.at(-1);

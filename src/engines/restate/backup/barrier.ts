@@ -16,7 +16,10 @@ interface Deps {
 }
 
 export interface BarrierDeps extends Deps {
-  /** Starts a watchdog that restores the settings if this process dies. Returns a function that stops the watchdog. */
+  /**
+   * Starts a watchdog that restores the settings if this process dies. Returns a function that stops the
+   * watchdog.
+   */
   readonly watch: () => Promise<(() => void) | undefined>;
 }
 
@@ -40,24 +43,25 @@ const GOES_ON = { forMs: 60_000, everyMs: 10 };
 /**
  * Pauses all logs at the same moment, then resumes them.
  *
- *   1. Withhold: write settings that no new segment can satisfy. Otherwise a leader that finds its log sealed would
- *      extend it within milliseconds, long before the last log is sealed. This write also proves that the store can
- *      record a seal.
+ *   1. Withhold: write settings that no new segment can satisfy. Otherwise a leader that finds its log sealed
+ *      would extend it within milliseconds, long before the last log is sealed. This write also proves that
+ *      the store can record a seal.
  *   2. Seal all logs concurrently. From here on, appends wait; none fails.
- *   3. Read the chains once. If every chain ends with a seal, this version is the consistent moment. Otherwise start
- *      again.
- *   4. Release: restore the original settings. A leader extends its log at the next record; a no-op call triggers this
- *      on idle logs.
+ *   3. Read the chains once. If every chain ends with a seal, this version is the consistent moment.
+ *      Otherwise start again.
+ *   4. Release: restore the original settings. A leader extends its log at the next record; a no-op call
+ *      triggers this on idle logs.
  *
- * If this process is killed between steps 1 and 4, the logs stay paused until the settings are restored. A watchdog
- * process restores them. If both processes die, the original settings can be derived from the withheld ones:
- * `resumeLogs` restores them, and so does the next call of this function.
+ * If this process is killed between steps 1 and 4, the logs stay paused until the settings are restored. A
+ * watchdog process restores them. If both processes die, the original settings can be derived from the
+ * withheld ones: `resumeLogs` restores them, and so does the next call of this function.
  */
 export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
   const endWatch = await deps.watch();
   if (endWatch === undefined)
     deps.reporter.warn(
-      'No watchdog process is running. If this command is killed now, logs may reject records until you run `vlog-dr restore-point release`.',
+      'No watchdog process is running. If this command is killed now, ' +
+        'logs may reject records until you run `vlog-dr restore-point release`.',
     );
   try {
     return await untilShown(deps);
@@ -66,7 +70,10 @@ export async function pauseLogs(deps: BarrierDeps): Promise<Standstill> {
   }
 }
 
-/** Restores the settings that an interrupted restore point withheld. Returns whether there was anything to restore. */
+/**
+ * Restores the settings that an interrupted restore point withheld. Returns whether there was anything to
+ * restore.
+ */
 export async function resumeLogs(deps: Deps): Promise<boolean> {
   const { logs, defaultReplication: usual, isWithheld } = await readChains(deps.cluster);
   if (usual === undefined || !isWithheld) return false;
@@ -82,7 +89,9 @@ async function untilShown(deps: BarrierDeps): Promise<Standstill> {
     deps.reporter.note(`No consistent point yet: ${found.problem}. Retrying.`);
   }
   throw new DrError('E_NO_INSTANT', {
-    message: `In ${TRIES} attempts, there was no moment when all logs were paused and the metadata was unchanged. No restore point was written, and all logs have resumed.`,
+    message:
+      `In ${TRIES} attempts, there was no moment when all logs were paused and the metadata was unchanged. ` +
+      'No restore point was written, and all logs have resumed.',
   });
 }
 
@@ -104,7 +113,8 @@ async function tryOnce(deps: BarrierDeps): Promise<Omit<Standstill, 'tries'> | {
     // Errors are ignored here, because a failed seal is visible in the chains.
     const seal = (logId: number) => attempt(() => cluster.seal({ logId, reason: 'restore point' }));
     await Promise.all([...logs.keys()].map(seal));
-    // If this attempt succeeds, the restore point contains every record that was acknowledged before this time.
+    // If this attempt succeeds, the restore point contains every record that was acknowledged before this
+    // time.
     const at = clock.now();
     const register = await cluster.registers.get(CHAINS);
     const registers = register === undefined ? before : new Map([...before, [CHAINS, register]]);
@@ -128,8 +138,8 @@ function asConfigured(registers: RegisterSet, usual: Replication): RegisterSet {
 }
 
 /**
- * If the settings are withheld, another process is either still working or was killed. Waits for it, then releases
- * them.
+ * If the settings are withheld, another process is either still working or was killed. Waits for it, then
+ * releases them.
  */
 export async function releaseLeftBehind(deps: Deps): Promise<void> {
   const { defaultReplication: usual, isWithheld } = await pollUntil(
@@ -140,7 +150,8 @@ export async function releaseLeftBehind(deps: Deps): Promise<void> {
   );
   if (usual === undefined || !isWithheld) return;
   deps.reporter.warn(
-    'An earlier restore point was interrupted, which prevented logs from getting new segments. This is now fixed.',
+    'An earlier restore point was interrupted, which prevented logs from getting new segments. ' +
+      'This is now fixed.',
   );
   await release(deps, usual);
 }
@@ -154,15 +165,19 @@ async function release({ cluster, clock }: Deps, log: Replication): Promise<void
 function notReleased(log: Replication, cause: Error): DrError {
   const copies = Object.entries(log).map(([scope, count]) => `${scope}: ${count}`);
   return new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `Could not reset the log replication to {${copies.join(', ')}} (${cause.message}). Sealed logs accept no records until it is reset.`,
-    hint: `Run \`restatectl config set --log-replication "{${copies.join(', ')}}"\`, or \`vlog-dr restore-point release\`.`,
+    message:
+      `Could not reset the log replication to {${copies.join(', ')}} (${cause.message}). ` +
+      'Sealed logs accept no records until it is reset.',
+    hint:
+      `Run \`restatectl config set --log-replication "{${copies.join(', ')}}"\`, ` +
+      'or `vlog-dr restore-point release`.',
     cause,
   });
 }
 
 /**
- * Waits until the nodes have the new settings. A node without them would still extend its logs. That would be detected,
- * so it costs an attempt but cannot produce a wrong restore point.
+ * Waits until the nodes have the new settings. A node without them would still extend its logs. That would be
+ * detected, so it costs an attempt but cannot produce a wrong restore point.
  */
 export async function everyNodeHeard({ cluster, clock }: Pick<Deps, 'cluster' | 'clock'>): Promise<void> {
   const { version } = await readChains(cluster);
@@ -172,8 +187,8 @@ export async function everyNodeHeard({ cluster, clock }: Pick<Deps, 'cluster' | 
 }
 
 /**
- * Waits until no chain ends with a seal, and returns that time. An idle log would stay sealed until its next record, so
- * a no-op call appends one.
+ * Waits until no chain ends with a seal, and returns that time. An idle log would stay sealed until its next
+ * record, so a no-op call appends one.
  */
 async function resume({ cluster, clock, reporter }: Deps, logIds: readonly number[]): Promise<number> {
   const calls = Promise.all(logIds.map((id) => cluster.answers(id)));
@@ -197,7 +212,9 @@ function chainsIn(register: RegisterValue | undefined): Chains {
   const decoded = register && decodeChains(register.bytes);
   if (decoded?.ok === true) return decoded.value;
   throw new DrError('E_METASTORE_LOST', {
-    message: `Cannot read the chains: ${decoded?.problem ?? 'the metadata store has no chains'}. No restore point was written.`,
+    message:
+      `Cannot read the chains: ${decoded?.problem ?? 'the metadata store has no chains'}. ` +
+      'No restore point was written.',
     hint: 'Run `vlog-dr assess`.',
   });
 }

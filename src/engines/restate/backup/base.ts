@@ -31,7 +31,10 @@ export interface BaseDeps {
   readonly cluster: RestateCluster;
   /** The repository that receives the base. */
   readonly repository: Repository;
-  /** Restate's own snapshot destination. Without it, a restore from the base replays each log from its first record. */
+  /**
+   * Restate's own snapshot destination. Without it, a restore from the base replays each log from its first
+   * record.
+   */
   readonly partitionSnapshots?: Repository | undefined;
   readonly expected: ExpectedOwner;
   readonly clock: Clock;
@@ -46,9 +49,9 @@ const RETRYING = { forMs: 30_000, everyMs: 500 };
 const COPY_TRIES = 3;
 
 /**
- * Takes a snapshot of every partition and copies it into the repository, because Restate prunes its own snapshots. The
- * logs keep accepting records. A restore from the base also needs the archived records of each log from `from` on.
- * `confirm` runs before the base is written, and may throw to prevent that.
+ * Takes a snapshot of every partition and copies it into the repository, because Restate prunes its own
+ * snapshots. The logs keep accepting records. A restore from the base also needs the archived records of each
+ * log from `from` on. `confirm` runs before the base is written, and may throw to prevent that.
  */
 export async function takeBase(
   deps: BaseDeps & { readonly history?: number },
@@ -61,7 +64,9 @@ export async function takeBase(
   const partitions = decodeSet('store', 'the store', set).set.table?.partitions ?? [];
   if (source !== 'store' || partitions.length === 0)
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `Cannot read the partitions from the metadata store (${because ?? 'it lists none'}). No base was written.`,
+      message:
+        `Cannot read the partitions from the metadata store (${because ?? 'it lists none'}). ` +
+        'No base was written.',
       hint: 'Run `vlog-dr assess`.',
     });
   const bases = new Bases(deps.repository, owner.fingerprint);
@@ -72,7 +77,8 @@ export async function takeBase(
       partitions.map(async ({ logId }) => (await retry(clock, RETRYING, () => cluster.findTail(logId))).lsn),
     );
   const settled = await readTails();
-  // The registers must include every deployment that a snapshot refers to, and none that is later than the base.
+  // The registers must include every deployment that a snapshot refers to, and none that is later than the
+  // base.
   const registers = encodeRegisters(new Map([...set, ...(await takeSet(cluster, expected)).set]));
   const ends = await readTails();
   const at = await clock.read();
@@ -105,7 +111,10 @@ interface Copying {
   readonly source: Repository;
   readonly bases: Bases;
   readonly stored: Set<string>;
-  /** The files of the newest base, by identity. RocksDB never changes a file, so these are not downloaded again. */
+  /**
+   * The files of the newest base, by identity. RocksDB never changes a file, so these are not downloaded
+   * again.
+   */
   readonly known: ReadonlyMap<string, BaseFile>;
   readonly advance: (bytes: number) => void;
   readonly signal: AbortSignal | undefined;
@@ -167,8 +176,12 @@ async function describeNewest(source: Repository, partitionId: number): Promise<
   const newest = await readNewest(source, partitionId);
   if (newest === undefined)
     throw new DrError('E_CONFIG', {
-      message: `Restate took a snapshot of partition ${partitionId}, but ${source.url} has none. No base was written.`,
-      hint: 'Set `partitionSnapshots` to the location that `worker.snapshots.destination` names in Restate’s configuration.',
+      message:
+        `Restate took a snapshot of partition ${partitionId}, but ${source.url} has none. ` +
+        'No base was written.',
+      hint:
+        'Set `partitionSnapshots` to the location that `worker.snapshots.destination` ' +
+        'names in Restate’s configuration.',
     });
   const key = `${partitionId}/${newest.path}/metadata.json`;
   const bytes = (await source.get(key)) ?? throwPruned(key);

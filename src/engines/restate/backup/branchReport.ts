@@ -1,13 +1,16 @@
 import { z } from 'zod';
 
-/** The backups that a Restate cluster wrote under one fingerprint. Each restore from the repository begins a branch. */
+/**
+ * The backups that a Restate cluster wrote under one fingerprint. Each restore from the repository begins a
+ * branch.
+ */
 export const branchReportSchema = z.object({
   fingerprint: z.string(),
   /**
    * - `current`: the configuration names this branch.
    * - `replaced`: a restore has ended it. The retention of the current branch applies to it.
-   * - `separate`: it was backed up after the restore that replaced it, or was restored with another configuration. It is
-   *   pruned only through a configuration that names it.
+   * - `separate`: it was backed up after the restore that replaced it, or was restored with another
+   *   configuration. It is pruned only through a configuration that names it.
    */
   state: z.enum(['current', 'replaced', 'separate']),
   /** The restore that began this branch. `source` is the branch and the moment that it restored. */

@@ -6,8 +6,8 @@ import { decodeNewest, encodeAsNewest, type PartitionSnapshot } from '../format/
 const latestOf = (partitionId: number) => `${partitionId}/latest.json`;
 
 /**
- * Returns the snapshot that Restate would start a partition from now. That snapshot was complete before this call
- * began.
+ * Returns the snapshot that Restate would start a partition from now. That snapshot was complete before this
+ * call began.
  */
 export async function readNewest(
   repository: Repository,
@@ -31,9 +31,9 @@ export async function isThere(
 }
 
 /**
- * Makes Restate start a partition from this snapshot, or from its log if none is given. The current `latest.json` is
- * saved next to it, because a later restore may need a snapshot that this one drops. Idempotent: a run that was killed
- * midway finds its own copy.
+ * Makes Restate start a partition from this snapshot, or from its log if none is given. The current
+ * `latest.json` is saved next to it, because a later restore may need a snapshot that this one drops.
+ * Idempotent: a run that was killed midway finds its own copy.
  */
 export async function beginWith(
   repository: Repository,
@@ -57,6 +57,8 @@ export async function beginWith(
 function unreadable({ url }: Repository, key: string, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
     message: `${key} in ${url} cannot be used. ${problem} It was not changed.`,
-    hint: 'Check that `partitionSnapshots` matches `worker.snapshots.destination` in Restate’s configuration.',
+    hint:
+      'Check that `partitionSnapshots` matches `worker.snapshots.destination` in ' +
+      'Restate’s configuration.',
   });
 }

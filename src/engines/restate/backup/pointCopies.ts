@@ -28,8 +28,8 @@ interface CopiesRequest {
 }
 
 /**
- * Finds which records up to a point these nodes hold. It queries their log-servers record by record, whether the nodes
- * have joined or are still waiting for a metadata store.
+ * Finds which records up to a point these nodes hold. It queries their log-servers record by record, whether
+ * the nodes have joined or are still waiting for a metadata store.
  */
 export async function askForCopies(
   cluster: RestateCluster,

@@ -10,7 +10,10 @@ import type { BaseLog } from '../../../repository/restate/bases/format.ts';
 import { decodeRun, encodeRun } from '../../../repository/restate/records/runs.ts';
 import type { RecordAccess } from '../cluster.ts';
 
-/** The records between a restore point's snapshots and the point. They are stored as chunks of the point's base. */
+/**
+ * The records between a restore point's snapshots and the point. They are stored as chunks of the point's
+ * base.
+ */
 
 export interface RecordCopying {
   readonly records: RecordAccess;
@@ -25,7 +28,10 @@ type RecordChunk = NonNullable<BaseLog['records']>[number];
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
-/** Copies the records of a chain that ends with a seal, from the LSN `from` on. Throws `PortError` if one cannot be read. */
+/**
+ * Copies the records of a chain that ends with a seal, from the LSN `from` on. Throws `PortError` if one
+ * cannot be read.
+ */
 export async function copyRecords(
   copying: RecordCopying,
   { logId, segments, from }: { logId: number; segments: readonly Segment[]; from: bigint },
@@ -62,8 +68,8 @@ export async function copyRecords(
 }
 
 /**
- * Returns consecutive records from the start of the span. A record is only on a write quorum, so the first reply fixes
- * the size of the window, and the other log-servers fill its holes.
+ * Returns consecutive records from the start of the span. A record is only on a write quorum, so the first
+ * reply fixes the size of the window, and the other log-servers fill its holes.
  */
 async function readWindow(copying: RecordCopying, loglet: Loglet, span: Span): Promise<ArchivedRecord[]> {
   const { logletId, base, nodeset } = loglet;
@@ -98,7 +104,10 @@ function unreadable(logId: number, lsn: bigint): PortError {
   });
 }
 
-/** Yields a base's own records of one log, one chunk at a time. Throws `E_BAD_DATA` at a missing or damaged chunk. */
+/**
+ * Yields a base's own records of one log, one chunk at a time. Throws `E_BAD_DATA` at a missing or damaged
+ * chunk.
+ */
 export async function* readCopiedRecords(
   bases: Bases,
   { logId, records = [] }: BaseLog,

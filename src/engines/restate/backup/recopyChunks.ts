@@ -4,8 +4,9 @@ import type { BaseRef, Bases } from '../../../repository/restate/bases/bases.ts'
 import { type BaseFile, CHUNK_BYTES } from '../../../repository/restate/bases/format.ts';
 
 /**
- * Copies the lost chunks of bases again, from the snapshots that Restate still retains. This must come before a new
- * base is taken, because each new snapshot makes Restate delete an old one. Returns the keys of the copied chunks.
+ * Copies the lost chunks of bases again, from the snapshots that Restate still retains. This must come before
+ * a new base is taken, because each new snapshot makes Restate delete an old one. Returns the keys of the
+ * copied chunks.
  */
 export async function recopyChunks(
   { source, signal }: { readonly source: Repository; readonly signal?: AbortSignal | undefined },

@@ -15,8 +15,8 @@ export interface SetBackupDeps {
 }
 
 /**
- * Lists the logs in the register that holds all chains. A register that cannot be decoded lists none, and is backed up
- * as it is.
+ * Lists the logs in the register that holds all chains. A register that cannot be decoded lists none, and is
+ * backed up as it is.
  */
 export function logsIn(set: RegisterSet): { readonly logId: string; readonly version: number }[] {
   const register = set.get(CHAINS);
@@ -73,7 +73,9 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
   const { set, ...from } = await readRegisters(cluster);
   if (!set.has(NODES))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `Cannot read the metadata store (${from.because}), and no reachable node has a cached copy of it.`,
+      message:
+        `Cannot read the metadata store (${from.because}), ` +
+        'and no reachable node has a cached copy of it.',
       effect: NOTHING_WRITTEN,
       hint: 'Run `vlog-dr assess` to see which data survives and what to do next.',
     });
@@ -81,9 +83,9 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
 }
 
 /**
- * Reads a consistent set of registers from the store. If the store is down, takes the newest copy of each register from
- * the nodes' caches instead. Registers that no node caches (leader epochs, rules) are then missing, which `source`
- * indicates.
+ * Reads a consistent set of registers from the store. If the store is down, takes the newest copy of each
+ * register from the nodes' caches instead. Registers that no node caches (leader epochs, rules) are then
+ * missing, which `source` indicates.
  */
 export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
   const observed = await cluster.observe();
@@ -107,15 +109,21 @@ function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner
   const { clusterName: name, fingerprint } = nodes.value;
   if (name !== expected.name || (expected.fingerprint ?? fingerprint) !== fingerprint)
     throw new DrError('E_WRONG_CLUSTER', {
-      message: `The nodes belong to cluster ${name} with fingerprint ${fingerprint}, but the configuration expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}.`,
+      message:
+        `The nodes belong to cluster ${name} with fingerprint ${fingerprint}, but the configuration ` +
+        `expects cluster ${expected.name} with fingerprint ${expected.fingerprint ?? 'any'}.`,
       effect: NOTHING_WRITTEN,
-      hint: 'If the cluster was provisioned again after its metadata was lost, stop it: its nodes overwrite the old log-stores.',
+      hint:
+        'If the cluster was provisioned again after its metadata was lost, stop it: ' +
+        'its nodes overwrite the old log-stores.',
       context: { name, fingerprint: String(fingerprint) },
     });
   return { owner: { name, fingerprint }, set };
 }
 
-/** A backup of a Restate cluster's registers. They are only useful together, so a backup holds all of them. */
+/**
+ * A backup of a Restate cluster's registers. They are only useful together, so a backup holds all of them.
+ */
 export const registersBackupSchema = z.object({
   id: z.string(),
   cluster: z.object({ name: z.string(), fingerprint: z.string() }),

@@ -7,7 +7,9 @@ import { listed, type Repository, readObject } from '../../../repository/reposit
 import { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Clock } from '../../../system/ports.ts';
 
-/** The configuration file of a Restate cluster, saved so that it survives the loss of the operator's machine. */
+/**
+ * The configuration file of a Restate cluster, saved so that it survives the loss of the operator's machine.
+ */
 const savedConfigSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('restate-config'),
@@ -51,7 +53,10 @@ export async function saveRestateConfig(
   await createObject(repository, `${configPrefix(fingerprint)}${name}`, encodeDocument(document));
 }
 
-/** Saves the configuration with the first backup that this process takes of each cluster, whichever command takes it. */
+/**
+ * Saves the configuration with the first backup that this process takes of each cluster, whichever command
+ * takes it.
+ */
 export class BackupsWithConfig extends SetBackups {
   readonly #clock: Clock;
   readonly #text: string | undefined;

@@ -17,8 +17,9 @@ const QUERY_MS = 120_000;
 const LATER_MS = 250;
 
 /**
- * Returns the advertised addresses of the admin API from the `config` table. If that has none, as in Restate 1.6 or with
- * default settings, each node is asked for its own address. A node that reports none is assumed to use the default port.
+ * Returns the advertised addresses of the admin API from the `config` table. If that has none, as in Restate
+ * 1.6 or with default settings, each node is asked for its own address. A node that reports none is assumed
+ * to use the default port.
  */
 export async function adminAddresses(client: RestateClient, addresses: readonly string[]): Promise<string[]> {
   const rows = await askTables(
@@ -58,8 +59,8 @@ export async function checkAdmin(dialer: Dialer, address: string, timeoutMs: num
 }
 
 /**
- * Checks the addresses concurrently and keeps their order. Once one has answered, it leaves out those that are slow, so
- * that a frozen node delays no call.
+ * Checks the addresses concurrently and keeps their order. Once one has answered, it leaves out those that
+ * are slow, so that a frozen node delays no call.
  */
 export async function checkAdmins(
   dialer: Dialer,
@@ -89,7 +90,10 @@ export function describeUnusable(admins: readonly AdminStatus[]): string {
   return `the admin API is unreachable from this machine (${problems.join('; ')})`;
 }
 
-/** Queries the application's tables, such as `sys_invocation_status`, which only the admin API serves. Throws `PortError`. */
+/**
+ * Queries the application's tables, such as `sys_invocation_status`, which only the admin API serves. Throws
+ * `PortError`.
+ */
 export async function queryAdmin(
   dialer: Dialer,
   admins: readonly AdminStatus[],

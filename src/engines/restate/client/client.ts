@@ -33,15 +33,16 @@ export interface Call {
 /** Registers with many chains are large. */
 const MESSAGE_BYTES = 256 * 1024 * 1024;
 /**
- * A node sends at most one window of data for each round trip. HTTP/2's default of 64 KiB would limit a link with 50 ms
- * of delay to 1.3 MB/s.
+ * A node sends at most one window of data for each round trip. HTTP/2's default of 64 KiB would limit a link
+ * with 50 ms of delay to 1.3 MB/s.
  */
 const WINDOW_BYTES = 16 * 1024 * 1024;
 const PACKAGE = 'restate';
 
 /**
- * A gRPC client for any node, by its advertised address. It learns each node's methods once, by reflection. Calling a method that the
- * node lacks throws `notFound` with the method's name. The only retry is a single one for a read that timed out.
+ * A gRPC client for any node, by its advertised address. It learns each node's methods once, by reflection.
+ * Calling a method that the node lacks throws `notFound` with the method's name. The only retry is a single
+ * one for a read that timed out.
  */
 export class RestateClient {
   readonly dialer: Dialer;
@@ -135,11 +136,15 @@ export class RestateClient {
     throw new NotOffered({
       subject: `restate ${name} at ${address}`,
       message:
-        'this node does not support the call. Restate 1.5 or later is required, and some calls need a newer version',
+        'this node does not support the call. ' +
+        'Restate 1.5 or later is required, and some calls need a newer version',
     });
   }
 
-  /** Nodes run different versions during an upgrade, so each node is asked separately. A failure is not cached. */
+  /**
+   * Nodes run different versions during an upgrade, so each node is asked separately. A failure is not
+   * cached.
+   */
   #loadDefinitions(address: string): Promise<PackageDefinition> {
     const known = this.#offers.get(address);
     if (known !== undefined) return known;
@@ -154,8 +159,8 @@ export class RestateClient {
   }
 
   /**
-   * The gRPC channel to a node. It is closed together with this client. Unless the channel is connected, the address is
-   * resolved again, because a port-forward may have moved.
+   * The gRPC channel to a node. It is closed together with this client. Unless the channel is connected, the
+   * address is resolved again, because a port-forward may have moved.
    */
   async channel(address: string): Promise<Client> {
     const open = this.#clients.get(address)?.client;
@@ -231,8 +236,8 @@ const MEANING: Readonly<Record<number, PortFailure>> = {
 };
 
 /**
- * Retries a request once if it timed out. A node under load is slow, not unreachable, and treating it as unreachable
- * would make logs look unsealable. Use this only for requests that change nothing.
+ * Retries a request once if it timed out. A node under load is slow, not unreachable, and treating it as
+ * unreachable would make logs look unsealable. Use this only for requests that change nothing.
  */
 export async function askedAgain<T>(ask: () => Promise<T>): Promise<T> {
   try {
@@ -245,8 +250,8 @@ export async function askedAgain<T>(ask: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Converts a gRPC error to a `PortError`. If `changes` is set, a call that was sent but not answered has an unknown
- * outcome.
+ * Converts a gRPC error to a `PortError`. If `changes` is set, a call that was sent but not answered has an
+ * unknown outcome.
  */
 export function translate(
   call: { readonly subject: string; readonly changes: boolean },

@@ -22,8 +22,9 @@ const LATER_REPLIES_MS = 100;
 const DRIFT = 0.001;
 
 /**
- * The time by the nodes' clocks, which also stamp the records. Every time in a base or in the record archive comes from
- * here, so the wall clock of this machine has no influence on a restore. It is the median of the nodes that answer.
+ * The time by the nodes' clocks, which also stamp the records. Every time in a base or in the record archive
+ * comes from here, so the wall clock of this machine has no influence on a restore. It is the median of the
+ * nodes that answer.
  */
 export class ClusterClock implements Clock {
   readonly #deps: ClusterClockDeps;
@@ -51,14 +52,20 @@ export class ClusterClock implements Clock {
     return this.#readings.length === 0 ? this.#deps.clock.now() : this.timeAt(this.monotonic());
   }
 
-  /** The time of this machine if the readings do not contradict it, otherwise the nearest time that they allow. */
+  /**
+   * The time of this machine if the readings do not contradict it, otherwise the nearest time that they
+   * allow.
+   */
   estimate(): number {
     const earliest = this.now();
     const latest = earliest + median(this.#readings.map(({ roundTripMs }) => Math.ceil(roundTripMs)));
     return Math.min(Math.max(this.#deps.clock.now(), earliest), latest);
   }
 
-  /** Returns a time that the nodes had reached when `monotonic` returned this value. `read` must have succeeded. */
+  /**
+   * Returns a time that the nodes had reached when `monotonic` returned this value. `read` must have
+   * succeeded.
+   */
   timeAt(monotonic: number): number {
     const times = this.#readings.map(({ at, receivedAt }) => {
       const elapsed = monotonic - receivedAt;
@@ -76,8 +83,8 @@ export class ClusterClock implements Clock {
   }
 
   /**
-   * Asks the nodes, by default those of the previous call. The result is never earlier than the nodes' time at the
-   * beginning of this call. Throws `PortError` if no node with the admin role answers.
+   * Asks the nodes, by default those of the previous call. The result is never earlier than the nodes' time
+   * at the beginning of this call. Throws `PortError` if no node with the admin role answers.
    */
   async read(addresses = this.#addresses): Promise<number> {
     const { cluster } = this.#deps;

@@ -12,9 +12,10 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { DrError, messageOf, PortError } from '../../../core/errors.ts';
 
 /**
- * Supplies the address to dial for an advertised one, such as the local end of a port-forward that it opens. It returns
- * `undefined` for an address that it does not handle. It is called before every new gRPC connection and every HTTP
- * request, so it should cache its answer for as long as that works. If it throws, the address counts as unreachable.
+ * Supplies the address to dial for an advertised one, such as the local end of a port-forward that it opens.
+ * It returns `undefined` for an address that it does not handle. It is called before every new gRPC
+ * connection and every HTTP request, so it should cache its answer for as long as that works. If it throws,
+ * the address counts as unreachable.
  */
 export type AddressResolver = (advertised: string) => Promise<string | undefined>;
 
@@ -46,8 +47,9 @@ export interface HttpCall {
 }
 
 /**
- * Translates the addresses that Restate advertises into the ones that this machine dials. Every connection to a fabric,
- * admin or ingress port is resolved here. All other code, and all plans and registers, use advertised addresses.
+ * Translates the addresses that Restate advertises into the ones that this machine dials. Every connection to
+ * a fabric, admin or ingress port is resolved here. All other code, and all plans and registers, use
+ * advertised addresses.
  */
 export class Dialer {
   readonly #options: DialerOptions;
@@ -67,7 +69,9 @@ export class Dialer {
     return this.#routes.get(normalAddress(address));
   }
 
-  /** Concurrent calls share one resolution. Throws `PortError` `unavailable`, before anything has been sent. */
+  /**
+   * Concurrent calls share one resolution. Throws `PortError` `unavailable`, before anything has been sent.
+   */
   resolve(address: string): Promise<Endpoint> {
     const advertised = normalAddress(address);
     const endpoint =
@@ -114,7 +118,10 @@ export class Dialer {
     return /^https:/i.test(dialled) ? { dialled, tls: this.#tls(advertised, dialled) } : { dialled };
   }
 
-  /** A TCP forward presents the certificate of the advertised host, and a gateway presents its own. Both are accepted. */
+  /**
+   * A TCP forward presents the certificate of the advertised host, and a gateway presents its own. Both are
+   * accepted.
+   */
   #tls(advertised: string, dialled: string): NonNullable<Endpoint['tls']> {
     const dialledHost = hostName(dialled) ?? '';
     const advertisedHost = hostName(advertised) ?? dialledHost;

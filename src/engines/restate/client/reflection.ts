@@ -10,7 +10,10 @@ import { sha256 } from '../../../core/canonical.ts';
 
 export type Method = MethodDefinition<object, object>;
 
-/** How messages are decoded: 64-bit numbers as decimal strings, all fields present, and field names as declared. */
+/**
+ * How messages are decoded: 64-bit numbers as decimal strings, all fields present, and field names as
+ * declared.
+ */
 const SHAPE = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true } as const;
 
 /** The parts that we need of `grpc.reflection.v1`, and of the descriptors that it returns as bytes. */
@@ -53,8 +56,8 @@ interface Reply {
 }
 
 /**
- * Loads a server's services, and the files that they depend on, through `grpc.reflection.v1`. This program contains no
- * copy of Restate's protocol files.
+ * Loads a server's services, and the files that they depend on, through `grpc.reflection.v1`. This program
+ * contains no copy of Restate's protocol files.
  */
 export async function reflect(client: Client, deadlineMs: number): Promise<PackageDefinition> {
   const request = message<object>('Request');
@@ -66,7 +69,8 @@ export async function reflect(client: Client, deadlineMs: number): Promise<Packa
   );
   try {
     const answers: AsyncIterator<Reply, undefined> = stream[Symbol.asyncIterator]();
-    // Pipeline the requests. The replies arrive in order, and waiting for each would cost a round trip per file.
+    // Pipeline the requests. The replies arrive in order, and waiting for each would cost a round trip per
+    // file.
     const ask = async (questions: readonly object[]): Promise<Reply[]> => {
       for (const question of questions) stream.write(question);
       const replies: Reply[] = [];
@@ -85,8 +89,8 @@ export async function reflect(client: Client, deadlineMs: number): Promise<Packa
 }
 
 /**
- * A cache keyed by the digest of the files. Nodes of one version return the same files, and parsing takes longer than
- * fetching them.
+ * A cache keyed by the digest of the files. Nodes of one version return the same files, and parsing takes
+ * longer than fetching them.
  */
 const definitionsByDigest = new Map<string, PackageDefinition>();
 

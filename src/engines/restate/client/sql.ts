@@ -20,9 +20,9 @@ type Row = Readonly<Record<string, unknown>>;
 export type Query = (text: string) => Promise<readonly Row[] | undefined>;
 
 /**
- * Queries the cluster's system tables through the first node that can answer. Returns `undefined` if none can, which
- * means that none has joined. Prefer `SELECT *`: the columns differ between versions, and naming a missing one fails
- * the whole query.
+ * Queries the cluster's system tables through the first node that can answer. Returns `undefined` if none
+ * can, which means that none has joined. Prefer `SELECT *`: the columns differ between versions, and naming a
+ * missing one fails the whole query.
  */
 export async function askTables(
   client: RestateClient,

@@ -36,7 +36,10 @@ const BACK_OFF = { firstMs: 5_000, mostMs: 300_000 } as const;
 /** How long the archive may take to reach the end of a new base. */
 const REACH = { forMs: 120_000, everyMs: 100 } as const;
 
-/** Takes a base at the start of each history and then at intervals, and deletes what the retained time range no longer needs. */
+/**
+ * Takes a base at the start of each history and then at intervals, and deletes what the retained time range
+ * no longer needs.
+ */
 export class BaseKeeper {
   readonly #deps: BaseKeeperDeps;
   readonly #schedule: BaseSchedule;
@@ -131,7 +134,10 @@ export class BaseKeeper {
   }
 }
 
-/** Prunes bases, records and register sets. A failure only causes a warning, because an account that may not delete is a sensible setup. */
+/**
+ * Prunes bases, records and register sets. A failure only causes a warning, because an account that may not
+ * delete is a sensible setup.
+ */
 export class Pruner {
   readonly #deps: PrunerDeps;
   #hasWarned = false;

@@ -33,7 +33,8 @@ export class DataFollower implements BackupFollower {
   }
 
   async run(signal: AbortSignal, checked: () => Promise<void> = async () => {}): Promise<void> {
-    // If one task fails, the others must end too, so that the process exits instead of backing up only in part.
+    // If one task fails, the others must end too, so that the process exits instead of backing up only in
+    // part.
     const failed = new AbortController();
     const stop = (): void => failed.abort(signal.reason);
     signal.addEventListener('abort', stop);

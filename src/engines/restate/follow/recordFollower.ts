@@ -94,7 +94,10 @@ export class RecordFollower {
     await this.#archiver.close();
   }
 
-  /** Raises or clears the alarms that depend on time. It is called from outside, because a round may hang in a request. */
+  /**
+   * Raises or clears the alarms that depend on time. It is called from outside, because a round may hang in a
+   * request.
+   */
   checkLag(): void {
     const { alarms, clock } = this.#deps;
     const { completeUntil, skewMs } = this.status;
@@ -130,8 +133,9 @@ export class RecordFollower {
     const before = this.#status;
     const { number, start, completeUntil, clockEpoch } = history;
     const isOther = number !== before.history?.number;
-    // Report a history's gaps only if this follower saw the history begin, or if the history was never complete. A
-    // history that never became complete passes its gaps on to the next one, so they must not be reported twice.
+    // Report a history's gaps only if this follower saw the history begin, or if the history was never
+    // complete. A history that never became complete passes its gaps on to the next one, so they must not be
+    // reported twice.
     const isRepeated = before.history !== undefined && before.history.completeUntil === undefined;
     const isNews =
       isOther && !isRepeated && (isNewHistory || completeUntil === undefined || before.history !== undefined);
@@ -167,5 +171,8 @@ export class RecordFollower {
 
 function describeSkew(skewMs: number): string {
   const apart = `${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
-  return `This machine's clock is ${apart} the nodes' clocks. Backups are not affected, because they use the nodes' time. Correct the clock that is wrong.`;
+  return (
+    `This machine's clock is ${apart} the nodes' clocks. ` +
+    "Backups are not affected, because they use the nodes' time. Correct the clock that is wrong."
+  );
 }

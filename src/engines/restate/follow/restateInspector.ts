@@ -53,7 +53,8 @@ export class RestateInspector implements Inspector {
 
   inspect(): Promise<Inspection> {
     const fingerprint = this.cluster() ?? 0n;
-    // If the configuration has no fingerprint, the follower continues with a restored cluster under its new one.
+    // If the configuration has no fingerprint, the follower continues with a restored cluster under its new
+    // one.
     if (this.#inspector?.fingerprint !== fingerprint)
       this.#inspector = new ClusterInspector(this.#deps, fingerprint);
     return this.#inspector.inspect();

@@ -10,13 +10,16 @@ import { type SetBackupDeps, saveSet, type TakenSet, takeSet } from '../backup/r
 interface FollowSetsDeps extends SetBackupDeps, Pick<TaskDeps, 'clock' | 'emit'> {
   readonly checkMs: number;
   /**
-   * Returns a text that changes with the versions of the registers that the nodes cache, if another task watches them
-   * anyway. While it does not change, the metadata store is polled less often.
+   * Returns a text that changes with the versions of the registers that the nodes cache, if another task
+   * watches them anyway. While it does not change, the metadata store is polled less often.
    */
   readonly cachedVersions?: (() => string | undefined) | undefined;
 }
 
-/** The interval for the registers that no node caches, the leader epochs and the rules, while nothing else changes. */
+/**
+ * The interval for the registers that no node caches, the leader epochs and the rules, while nothing else
+ * changes.
+ */
 const UNCACHED_CHECK_MS = 4_000;
 
 /** Everything is backed up despite these alarms. */
@@ -36,8 +39,9 @@ const OF_OTHER_TASKS: readonly AlarmKind[] = [
 ];
 
 /**
- * Takes a backup whenever any register changes, until it is told to stop. Restate sends no change notifications, so the
- * versions are polled. A value that lasts less than one interval can be missed; any other is backed up.
+ * Takes a backup whenever any register changes, until it is told to stop. Restate sends no change
+ * notifications, so the versions are polled. A value that lasts less than one interval can be missed; any
+ * other is backed up.
  */
 export class SetFollower implements BackupFollower {
   readonly alarms: Alarms;

@@ -1,6 +1,7 @@
 /**
- * Bilrost, the encoding of Restate's node-to-node messages and record headers. It resembles protobuf, with two differences: a field's
- * key holds the distance from the previous tag, and every number has exactly one varint encoding.
+ * Bilrost, the encoding of Restate's node-to-node messages and record headers. It resembles protobuf, with
+ * two differences: a field's key holds the distance from the previous tag, and every number has exactly one
+ * varint encoding.
  */
 
 const WIRE = { varint: 0, bytes: 1, fixed32: 2, fixed64: 3 } as const;
@@ -28,7 +29,10 @@ export function lengthPrefixed(bytes: Uint8Array): Uint8Array {
   return Buffer.concat([encodeVarint(BigInt(bytes.byteLength)), bytes]);
 }
 
-/** Writes every field that is listed, including zeros: the chosen variant of a union must be present even if its value is zero. */
+/**
+ * Writes every field that is listed, including zeros: the chosen variant of a union must be present even if
+ * its value is zero.
+ */
 export function encodeMessage(fields: readonly Field[]): Uint8Array {
   let previous = 0;
   const parts = fields.flatMap(([tag, value]) => {
@@ -102,7 +106,9 @@ export class ByteReader {
 
 /** A decoded message. An absent field reads as zero or empty, because the encoder omits those values. */
 export class Message {
-  /** Parallel arrays, because a reply has several small messages for each record, and a map for each is slow. */
+  /**
+   * Parallel arrays, because a reply has several small messages for each record, and a map for each is slow.
+   */
   readonly #tags: number[] = [];
   readonly #values: (bigint | Uint8Array)[] = [];
 

@@ -7,7 +7,9 @@ import { encodeFlexbuffers } from './flexbuffers.ts';
 
 /** The records that a recovery appends to a partition's log. None of them runs code of the application. */
 
-/** Asks the callee's partition to send its result to the caller, or "not found" if there is no such callee. */
+/**
+ * Asks the callee's partition to send its result to the caller, or "not found" if there is no such callee.
+ */
 export function encodeResultRequest(call: {
   readonly calleeId: string;
   readonly callerId: string;
@@ -21,8 +23,8 @@ export function encodeResultRequest(call: {
 }
 
 /**
- * Uses up one sequence number of the partition and changes nothing else. An invocation that does not exist asks for its own result, so
- * the partition sends itself a "not found", which it then ignores.
+ * Uses up one sequence number of the partition and changes nothing else. An invocation that does not exist
+ * asks for its own result, so the partition sends itself a "not found", which it then ignores.
  */
 export function encodeFiller(partitionKey: bigint): NewRecord {
   const id = formatInvocationId(partitionKey, 1n);
@@ -34,7 +36,10 @@ export const PROBE_SERVICE = 'vlog-dr:probe';
 /** 2100-01-01. A probe is removed long before it would start. */
 const PROBE_START_MS = 4_102_444_800_000n;
 
-/** Makes the partition that owns `senderKey` send a delayed invocation, which the receiver's tables show if the message is accepted. */
+/**
+ * Makes the partition that owns `senderKey` send a delayed invocation, which the receiver's tables show if
+ * the message is accepted.
+ */
 export function encodeProbe(senderKey: bigint, probeId: string): NewRecord {
   const zeros = (length: number): bigint[] => Array.from({ length }, () => 0n);
   return encodeCommand(senderKey, COMMAND.proxyThrough, {

@@ -29,7 +29,8 @@ export function decodedOrUndefined<T>(
 const decodedNodes = new SameText<Decoded<NodesConfiguration>>({ texts: 1, longest: 1024 * 1024 });
 
 /**
- * Like the other decoders, extracts only the fields that decisions need. Never throws: a failure is a one-line problem.
+ * Like the other decoders, extracts only the fields that decisions need. Never throws: a failure is a
+ * one-line problem.
  */
 export function decodeNodes(bytes: Uint8Array): Decoded<NodesConfiguration> {
   return decodedNodes.take(toKey(bytes), () => parseNodes(bytes));
@@ -130,7 +131,8 @@ function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][
     address: node.address,
     location: node.location,
     roles: node.roles,
-    // An unknown state is treated as the most cautious one: the node must be asked, but its answer proves nothing.
+    // An unknown state is treated as the most cautious one: the node must be asked, but its answer proves
+    // nothing.
     storageState: parseStorageState(node.log_server_config?.storage_state),
     metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
     ...(node.binary_version != null && { version: node.binary_version }),
@@ -164,8 +166,8 @@ function limitOf(replication: unknown): PartitionTable['replication'] {
 }
 
 /**
- * Schemas of Restate's registers. They check only the fields that we need, and allow any that a later version adds.
- * Maps with numeric keys are encoded as lists of pairs.
+ * Schemas of Restate's registers. They check only the fields that we need, and allow any that a later version
+ * adds. Maps with numeric keys are encoded as lists of pairs.
  */
 const number = z
   .bigint()

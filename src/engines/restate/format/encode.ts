@@ -24,8 +24,8 @@ import {
 } from './flexbuffers.ts';
 
 /**
- * Builds the value of a register that is lost everywhere, including the caches. It is written as JSON, which every
- * server can read. The server rewrites it in its own encoding at the next change.
+ * Builds the value of a register that is lost everywhere, including the caches. It is written as JSON, which
+ * every server can read. The server rewrites it in its own encoding at the next change.
  */
 export function encodeNodes(nodes: NodesConfiguration, modifiedAt: bigint): Uint8Array {
   return encodeValue({
@@ -73,8 +73,9 @@ export function encodePartitionTable({ version, partitions, replication }: Parti
 }
 
 /**
- * Everything else in `base` is kept, including the operator's policies for placement and leadership. A move of the partition that
- * was under way is dropped: it may name lost nodes, and Restate plans it again. `modifiedAt` is in milliseconds since 1970.
+ * Everything else in `base` is kept, including the operator's policies for placement and leadership. A move
+ * of the partition that was under way is dropped: it may name lost nodes, and Restate plans it again.
+ * `modifiedAt` is in milliseconds since 1970.
  */
 export function encodeEpoch(epoch: PartitionEpoch, modifiedAt: bigint, base?: Uint8Array): Uint8Array {
   const fields = base === undefined ? {} : decodeFields(base);
@@ -139,13 +140,15 @@ function segmentValue(segment: Segment): Value {
     return { created_at: null, index, kind: 'sealed', params };
   }
   const { logletId, sequencer, replication, nodeset } = segment;
-  const params = `{"loglet_id":${logletId},"sequencer":"${formatIncarnation(sequencer)}","replication":${JSON.stringify(replication)},"nodeset":[${nodeset.join(',')}]}`;
+  const params =
+    `{"loglet_id":${logletId},"sequencer":"${formatIncarnation(sequencer)}","replication":` +
+    `${JSON.stringify(replication)},"nodeset":[${nodeset.join(',')}]}`;
   return { created_at: null, index, kind: 'replicated', params };
 }
 
 /**
- * The patch functions change a few fields of a register and keep the rest, including fields that this tool does not
- * know. Each throws if the bytes cannot be decoded, so an unreadable register is never changed.
+ * The patch functions change a few fields of a register and keep the rest, including fields that this tool
+ * does not know. Each throws if the bytes cannot be decoded, so an unreadable register is never changed.
  */
 export interface NodeChange {
   readonly address?: string;
@@ -172,7 +175,10 @@ export function patchNodes(
   return encodeValue({ ...fields, nodes, version: BigInt(version) });
 }
 
-/** Removes nodes as `restatectl nodes remove` does: a tombstone keeps each id taken, and the name becomes free. */
+/**
+ * Removes nodes as `restatectl nodes remove` does: a tombstone keeps each id taken, and the name becomes
+ * free.
+ */
 export function removeNodes(bytes: Uint8Array, version: number, ids: readonly number[]): Uint8Array {
   const fields = decodeFields(bytes);
   const nodes = listOf(fields.nodes).map((entry) => {
@@ -218,8 +224,8 @@ function changedNode(node: Fields, { address, generation, storageState, workerSt
 }
 
 /**
- * Replaces the chains of these logs. Existing segments are kept as written, except for their sequencer, replication and
- * nodeset.
+ * Replaces the chains of these logs. Existing segments are kept as written, except for their sequencer,
+ * replication and nodeset.
  */
 export function patchChains(
   bytes: Uint8Array,
@@ -292,8 +298,8 @@ function nodeIn(entry: Value | undefined): Fields | undefined {
 }
 
 /**
- * Must not be 0, which no server can read. It is a constant because a plan depends only on the evidence, not on the
- * clock.
+ * Must not be 0, which no server can read. It is a constant because a plan depends only on the evidence, not
+ * on the clock.
  */
 const MODIFIED_AT = 1n;
 

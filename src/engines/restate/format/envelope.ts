@@ -11,8 +11,9 @@ import {
 } from './services.ts';
 
 /**
- * The first byte of a record names its format. Restate 1.7 writes the whole envelope as FlexBuffers. Restate 1.8 writes a bilrost
- * header, followed by the command in the codec that the header names; 1.7 can read that too.
+ * The first byte of a record names its format. Restate 1.7 writes the whole envelope as FlexBuffers. Restate
+ * 1.8 writes a bilrost header, followed by the command in the codec that the header names; 1.7 can read that
+ * too.
  */
 export const CODEC = { flexbuffers: 2, bilrost: 6, headerAndCommand: 7 } as const;
 

@@ -1,6 +1,8 @@
 import type { Value } from '../../../core/restate/values.ts';
 
-/** Writes a value as FlexBuffers. The `flatbuffers` package cannot be used, because it loses 64-bit numbers. */
+/**
+ * Writes a value as FlexBuffers. The `flatbuffers` package cannot be used, because it loses 64-bit numbers.
+ */
 export function writeFlexbuffer(value: Value): Uint8Array {
   const writer = new Writer();
   return writer.finish(writer.add(value));
@@ -21,7 +23,10 @@ const TYPE = {
 } as const;
 const WIDTHS = [1, 2, 4, 8] as const;
 
-/** An element of a vector: a scalar that is stored inline, or a reference to data that was written earlier with its own width. */
+/**
+ * An element of a vector: a scalar that is stored inline, or a reference to data that was written earlier
+ * with its own width.
+ */
 type Element =
   | { readonly type: number; readonly scalar: bigint | number }
   | { readonly type: number; readonly offset: number; readonly width: number };

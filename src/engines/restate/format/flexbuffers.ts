@@ -5,9 +5,9 @@ import type { Replication, Value } from '../../../core/restate/values.ts';
 import { writeFlexbuffer } from './flexbufferWriter.ts';
 
 /**
- * Reads FlexBuffers (the schema-less sibling of FlatBuffers), the encoding of Restate's registers. We have our own
- * reader because the published one mixes number and bigint and fails on real values. Throws `RangeError` on invalid
- * input: `DataView` checks every offset, and nesting is bounded.
+ * Reads FlexBuffers (the schema-less sibling of FlatBuffers), the encoding of Restate's registers. We have
+ * our own reader because the published one mixes number and bigint and fails on real values. Throws
+ * `RangeError` on invalid input: `DataView` checks every offset, and nesting is bounded.
  */
 export function readFlexbuffer(bytes: Uint8Array): Value {
   const reader = new Reader(bytes);
@@ -15,15 +15,16 @@ export function readFlexbuffer(bytes: Uint8Array): Value {
 }
 
 /**
- * Returns the same map with a different integer at one key. Nested values are kept byte for byte: offsets point
- * backwards, so a new top-level map is appended after the old buffer.
+ * Returns the same map with a different integer at one key. Nested values are kept byte for byte: offsets
+ * point backwards, so a new top-level map is appended after the old buffer.
  */
 export function withNumber(bytes: Uint8Array, key: string, number: bigint): Uint8Array {
   return new Reader(bytes).withNumber(key, number);
 }
 
 /**
- * The location of a value. `packed` holds its type and, if the value is a reference, the width of the referenced data.
+ * The location of a value. `packed` holds its type and, if the value is a reference, the width of the
+ * referenced data.
  */
 interface Slot {
   readonly at: number;
@@ -167,7 +168,8 @@ class Reader {
   }
 
   /**
-   * Reads a vector whose elements share one type, and so have no type bytes. Fixed-length vectors have no count either.
+   * Reads a vector whose elements share one type, and so have no type bytes. Fixed-length vectors have no
+   * count either.
    */
   #typedVector(type: number, at: number, width: number, depth: number): Value {
     const isFixed = type >= TYPE.firstFixed && type <= TYPE.lastFixed;
@@ -232,8 +234,8 @@ function elementOf(type: number, isFixed: boolean): number {
 }
 
 /**
- * The first byte of a register's value names its encoding. Servers write FlexBuffers, and read both FlexBuffers and
- * JSON.
+ * The first byte of a register's value names its encoding. Servers write FlexBuffers, and read both
+ * FlexBuffers and JSON.
  */
 const FLEXBUFFERS = 2;
 const JSON_TEXT = 5;
@@ -252,7 +254,8 @@ export function decodeValue(bytes: Uint8Array): Decoded<Value> {
 }
 
 /**
- * Encodes as JSON, which every server reads. A value that holds bytes has no JSON form, and is written as FlexBuffers.
+ * Encodes as JSON, which every server reads. A value that holds bytes has no JSON form, and is written as
+ * FlexBuffers.
  */
 export function encodeValue(value: Value): Uint8Array {
   if (holdsBytes(value)) return encodeFlexbuffers(value);
@@ -260,8 +263,8 @@ export function encodeValue(value: Value): Uint8Array {
 }
 
 /**
- * Changes the version of a value and keeps its encoding, because Restate 1.8 reads the registered services only in its
- * own encoding. Throws if the value has no version.
+ * Changes the version of a value and keeps its encoding, because Restate 1.8 reads the registered services
+ * only in its own encoding. Throws if the value has no version.
  */
 export function withVersion(bytes: Uint8Array, version: number): Uint8Array {
   const value = read(bytes);
@@ -323,7 +326,10 @@ export function listOf(value: Value | undefined): readonly Value[] {
   return Array.isArray(value) ? (value as readonly Value[]) : [];
 }
 
-/** Parses integers as bigint. They are first wrapped in tagged strings, so that `JSON.parse` cannot round them. */
+/**
+ * Parses integers as bigint. They are first wrapped in tagged strings, so that `JSON.parse` cannot round
+ * them.
+ */
 export function parseJson(text: string): Value {
   const marked = text.replace(/"(?:\\.|[^"\\])*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g, (token) => {
     if (token.startsWith('"')) return `"s${token.slice(1)}`;
@@ -340,8 +346,8 @@ function unmark(value: unknown): Value {
 }
 
 /**
- * Parses Restate's notation for copies per failure domain, such as `{zone: 2, node: 3}`. Returns `undefined` for other
- * text.
+ * Parses Restate's notation for copies per failure domain, such as `{zone: 2, node: 3}`. Returns `undefined`
+ * for other text.
  */
 export function parseReplication(text: string): Replication | undefined {
   const inner = /^\{(.*)\}$/.exec(text.trim())?.[1];

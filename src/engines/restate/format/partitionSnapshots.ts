@@ -6,7 +6,9 @@ import { omitUndefined } from '../../../core/compare.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { formatJson, parseJson, recordIn } from './flexbuffers.ts';
 
-/** A snapshot of a partition in Restate's own repository. It covers the partition's log at least up to `lsn`. */
+/**
+ * A snapshot of a partition in Restate's own repository. It covers the partition's log at least up to `lsn`.
+ */
 export interface PartitionSnapshot {
   readonly id: string;
   readonly lsn: bigint;
@@ -44,9 +46,15 @@ export function encodeAsNewest(bytes: Uint8Array, { id }: PartitionSnapshot): De
 export interface SnapshotFile {
   readonly name: string;
   readonly bytes: number;
-  /** Equal for the same file in two snapshots. It covers the node, and the file's name, size, keys and sequence numbers. */
+  /**
+   * Equal for the same file in two snapshots. It covers the node, and the file's name, size, keys and
+   * sequence numbers.
+   */
   readonly identity: string;
-  /** Set for an incremental snapshot, which shares its files with others. It is relative to the partition's directory. */
+  /**
+   * Set for an incremental snapshot, which shares its files with others. It is relative to the partition's
+   * directory.
+   */
   readonly sharedKey?: string;
 }
 
@@ -67,7 +75,8 @@ const metadataSchema = z.looseObject({
 export function decodeSnapshotFiles(bytes: Uint8Array): Decoded<SnapshotFile[]> {
   const metadata = read(metadataSchema, bytes);
   if (!metadata.ok) return metadata;
-  // The directory changes with every snapshot, and the level changes when RocksDB moves a file without rewriting it.
+  // The directory changes with every snapshot, and the level changes when RocksDB moves a file without
+  // rewriting it.
   const value = metadata.value.files.map(({ directory: _directory, level: _level, ...file }) => ({
     name: file.name.replace(/^\//, ''),
     bytes: Number(file.size),
@@ -82,7 +91,9 @@ export interface SnapshotOwner {
   readonly fingerprint: bigint;
 }
 
-/** Returns the `metadata.json` and the `latest.json` under which another cluster accepts a copy of a snapshot. */
+/**
+ * Returns the `metadata.json` and the `latest.json` under which another cluster accepts a copy of a snapshot.
+ */
 export function encodeAdopted(
   original: string,
   { id, lsn, path }: PartitionSnapshot,

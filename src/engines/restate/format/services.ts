@@ -6,8 +6,8 @@ import { ByteReader, Message } from './bilrost.ts';
 import { decodeValue, encodeFlexbuffers, listOf, recordIn } from './flexbuffers.ts';
 
 /**
- * The register with the deployments and services, and the one with the rules. A partition's leader writes each new version
- * of them into its log, so the logs show which version was in force at any cut.
+ * The register with the deployments and services, and the one with the rules. A partition's leader writes
+ * each new version of them into its log, so the logs show which version was in force at any cut.
  */
 
 export interface Deployment {
@@ -22,7 +22,10 @@ const BILROST = 6;
 /** Restate 1.8 can store the deployments in bilrost, compressed with Zstandard. */
 export const COMPRESSED_BILROST = 8;
 
-/** Builds the register from an `UpsertSchema` command in FlexBuffers. Throws `RangeError` if it has no version. */
+/**
+ * Builds the register from an `UpsertSchema` command in FlexBuffers. Throws `RangeError` if it has no
+ * version.
+ */
 export function toSchemaRegister(command: Value | undefined): RegisterValue {
   const schema = recordIn(recordIn(command).schema);
   if (typeof schema.version !== 'bigint') throw new RangeError('the deployments have no version');

@@ -5,7 +5,10 @@ import { ByteReader, Message } from '../format/bilrost.ts';
 import { CODEC, COMMAND } from '../format/envelope.ts';
 import { decodeValue, type Fields, listOf, recordIn } from '../format/flexbuffers.ts';
 
-/** The commands that concern an object, by their numbers in a header. An envelope in FlexBuffers has their names. */
+/**
+ * The commands that concern an object, by their numbers in a header. An envelope in FlexBuffers has their
+ * names.
+ */
 const COMMAND_NAMES: Readonly<Record<number, string>> = {
   4: 'PatchState',
   [COMMAND.terminate]: 'TerminateInvocation',
@@ -15,8 +18,8 @@ const COMMAND_NAMES: Readonly<Record<number, string>> = {
 };
 
 /**
- * Decodes what a record says about an object. Returns `undefined` for a record about something else, and `unreadable`
- * for one that is damaged or in an unknown format.
+ * Decodes what a record says about an object. Returns `undefined` for a record about something else, and
+ * `unreadable` for one that is damaged or in an unknown format.
  */
 export function decodeActivity(body: Uint8Array): Activity | 'unreadable' | undefined {
   try {
@@ -131,7 +134,9 @@ function decodeBilrostEdit(edit: Message): Edit {
 
 const LENGTH_DELIMITED = 2;
 
-/** Reads one field of a protobuf message in which all fields are length-delimited. An absent field is empty. */
+/**
+ * Reads one field of a protobuf message in which all fields are length-delimited. An absent field is empty.
+ */
 function readProtobufField(message: Uint8Array, wanted: number): Uint8Array {
   const reader = new ByteReader(message);
   // Bilrost's varints differ from protobuf's, so the reader's own method cannot be used.

@@ -35,7 +35,10 @@ export class AdminClient {
     return new AdminClient(cluster, addresses);
   }
 
-  /** Throws `E_USAGE` if the query is invalid. If a result has integers that a number cannot hold, all are `bigint`. */
+  /**
+   * Throws `E_USAGE` if the query is invalid. If a result has integers that a number cannot hold, all are
+   * `bigint`.
+   */
   async query(sql: string): Promise<readonly Row[]> {
     const { status, text } = await this.#post('/query', { query: sql }, QUERY_MS);
     if (status !== 200) {
@@ -56,8 +59,8 @@ export class AdminClient {
   }
 
   /**
-   * Asks Restate to replace an object's state if it still has this version. `accepted` means only that the request is in
-   * the partition's log. Sending it again is harmless.
+   * Asks Restate to replace an object's state if it still has this version. `accepted` means only that the
+   * request is in the partition's log. Sending it again is harmless.
    */
   async writeState(
     service: string,
@@ -91,7 +94,10 @@ export class AdminClient {
   }
 }
 
-/** Restate limits the size of a request. It takes bytes as a list of numbers or, in a third of the space, as a string. */
+/**
+ * Restate limits the size of a request. It takes bytes as a list of numbers or, in a third of the space, as a
+ * string.
+ */
 function encodeBytes(value: Uint8Array): string | number[] {
   return isUtf8(value) ? Buffer.from(value).toString() : [...value];
 }

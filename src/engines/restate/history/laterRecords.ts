@@ -28,7 +28,10 @@ export interface LogPosition {
   readonly next: bigint;
 }
 
-/** Returns a position in each log before which all records are applied, so that a later query sees their effects. */
+/**
+ * Returns a position in each log before which all records are applied, so that a later query sees their
+ * effects.
+ */
 export async function readAppliedPositions({ cluster }: Deps): Promise<LogPosition[]> {
   const replicas = (await ignorePortError(() => cluster.replicas())) ?? [];
   const positions = new Map<number, bigint>();
@@ -51,7 +54,10 @@ export interface LaterRecords {
 const LOGS_AT_A_TIME = 4;
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** Adds the records after these positions to a replay. Returns the logs that could not be read or decoded to their ends. */
+/**
+ * Adds the records after these positions to a replay. Returns the logs that could not be read or decoded to
+ * their ends.
+ */
 export async function replayRecords(deps: Deps, replay: StateReplay, later: LaterRecords): Promise<number[]> {
   const { from, until = Infinity } = later;
   const stage = deps.reporter.stage('reading the later changes');
@@ -76,7 +82,10 @@ export async function replayRecords(deps: Deps, replay: StateReplay, later: Late
   return incomplete.flat();
 }
 
-/** Yields the archived records of a log, and then those that only the log-servers have, up to the current tail. */
+/**
+ * Yields the archived records of a log, and then those that only the log-servers have, up to the current
+ * tail.
+ */
 async function* readLog(
   deps: Deps,
   { archive, view, until = Infinity }: LaterRecords,

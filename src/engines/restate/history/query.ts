@@ -18,7 +18,9 @@ export async function runQuery(admin: AdminClient, sql: string): Promise<QueryRe
   return { columns, rows: rows.map(complete) };
 }
 
-/** The rows omit NULLs, so they show neither all columns nor their order. Only a `SELECT` can be described. */
+/**
+ * The rows omit NULLs, so they show neither all columns nor their order. Only a `SELECT` can be described.
+ */
 async function describeColumns(admin: AdminClient, sql: string): Promise<string[]> {
   const rows = (await ignoreDrError(() => admin.query(`DESCRIBE ${sql}`), 'E_USAGE')) ?? [];
   return rows.map((row) => row.column_name).filter((name) => typeof name === 'string');

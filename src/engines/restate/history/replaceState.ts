@@ -52,7 +52,10 @@ interface ReadBack {
   readonly waitMs: number;
 }
 
-/** Reads the objects until no write is pending or the time is up. Returns the outcome for each object, by label. */
+/**
+ * Reads the objects until no write is pending or the time is up. Returns the outcome for each object, by
+ * label.
+ */
 export async function readBack(deps: Deps, request: ReadBack): Promise<Map<string, Outcome>> {
   const { service, waitMs } = request;
   const sent = new Map(request.sent.map((one) => [labelObject(one.id), one]));
@@ -76,7 +79,9 @@ export async function readBack(deps: Deps, request: ReadBack): Promise<Map<strin
   );
 }
 
-/** If a log cannot be read, its objects have no changes in the result, and so are never taken to be restored. */
+/**
+ * If a log cannot be read, its objects have no changes in the result, and so are never taken to be restored.
+ */
 async function replaySince(
   deps: Deps,
   { service, positions }: ReadBack,

@@ -18,7 +18,10 @@ export interface ObjectSelection {
 /** With more keys than this, one scan of the service is faster than a lookup for each. */
 const MOST_KEYS_IN_QUERY = 500;
 
-/** Reads the state of the selected objects. Each object is read at one instant, but different partitions are not. */
+/**
+ * Reads the state of the selected objects. Each object is read at one instant, but different partitions are
+ * not.
+ */
 export async function readServiceState(
   admin: AdminClient,
   { service, objects, scope }: ObjectSelection,
@@ -38,7 +41,9 @@ export async function readServiceState(
     if (wanted?.has(label) === false) continue;
     if (typeof row.key !== 'string' || typeof row.value !== 'string')
       throw refusal('E_BAD_DATA', {
-        message: `Object ${label} has a value whose name is not UTF-8, so Restate's admin API can neither read nor write it.`,
+        message:
+          `Object ${label} has a value whose name is not UTF-8, ` +
+          "so Restate's admin API can neither read nor write it.",
         hint: 'Select the other objects with --key or --keys-from.',
       });
     const object = found.get(label) ?? { id, state: new Map() };
@@ -52,7 +57,8 @@ export async function readServiceState(
 export async function listOpenCalls(admin: AdminClient, service: string): Promise<Call[]> {
   const rows = await queryTables(
     admin,
-    `SELECT id, scope, target_service_key, target_handler_name, pinned_deployment_id FROM sys_invocation_status WHERE target_service_name = ${quoteSql(service)} AND status != 'completed'`,
+    'SELECT id, scope, target_service_key, target_handler_name, pinned_deployment_id FROM ' +
+      `sys_invocation_status WHERE target_service_name = ${quoteSql(service)} AND status != 'completed'`,
   );
   return rows.map(({ id, scope, target_service_key: key, target_handler_name, pinned_deployment_id }) => ({
     invocation: String(id),
@@ -63,13 +69,14 @@ export async function listOpenCalls(admin: AdminClient, service: string): Promis
 }
 
 /**
- * Lists the objects with an edit that is queued but not applied. With its experimental `vqueues`, Restate 1.7 gives each
- * edit a random id on each replica, so a node that replays the log never applies it.
+ * Lists the objects with an edit that is queued but not applied. With its experimental `vqueues`, Restate 1.7
+ * gives each edit a random id on each replica, so a node that replays the log never applies it.
  */
 export async function listQueuedEdits(admin: AdminClient): Promise<{ service: string; object: ObjectId }[]> {
   const rows = await queryTables(
     admin,
-    "SELECT DISTINCT m.service_name, m.scope, m.lock_name FROM sys_vqueues q JOIN sys_vqueue_meta m ON q.id = m.id WHERE q.stage = 'inbox' AND q.entry_kind = 'state-mutation'",
+    'SELECT DISTINCT m.service_name, m.scope, m.lock_name FROM sys_vqueues q JOIN sys_vqueue_meta ' +
+      "m ON q.id = m.id WHERE q.stage = 'inbox' AND q.entry_kind = 'state-mutation'",
   );
   return rows.map(({ service_name: name, scope, lock_name: lock }) => ({
     service: String(name),

@@ -36,8 +36,9 @@ export interface Timeline {
 const KEY_PREFIX_LENGTH = 16;
 
 /**
- * Reads the events of one object from these histories, oldest first. An object lives in one partition, so the logs are
- * searched only until one of them mentions it. Records are decoded only if their bytes can concern the object.
+ * Reads the events of one object from these histories, oldest first. An object lives in one partition, so the
+ * logs are searched only until one of them mentions it. Records are decoded only if their bytes can concern
+ * the object.
  */
 export async function readTimeline(
   archive: RecordArchive,
@@ -103,7 +104,9 @@ function contains({ body }: ArchivedRecord, text: string): boolean {
 
 const NS_PER_MS = 1_000_000n;
 
-/** Yields the records of one log in the range of time. It notes each damaged object, and continues after it. */
+/**
+ * Yields the records of one log in the range of time. It notes each damaged object, and continues after it.
+ */
 async function* readRange(
   readers: readonly HistoryReader[],
   logId: number,

@@ -7,14 +7,19 @@ import { DrError } from '../../../core/errors.ts';
 export const CLUSTER_MARK = '.cluster-marker';
 export const LOG_STORE = 'log-store';
 
-/** The state of all partitions is in `db`, or with `worker.use-multi-db-layout` that of each one in `db-N`. */
+/**
+ * The state of all partitions is in `db`, or with `worker.use-multi-db-layout` that of each one in `db-N`.
+ */
 const PARTITION_STORE = /^db(-\d+)?$/;
-/** The same as shell globs. These patterns also match the stores that were set aside, whose names end in `.old`. */
+/**
+ * The same as shell globs. These patterns also match the stores that were set aside, whose names end in
+ * `.old`.
+ */
 export const PARTITION_STORE_PATTERNS = 'db db-[0-9]*';
 
 /**
- * The node's own directory, given either that or its `base-dir`. Several nodes may share a `base-dir`; `nodeName` then selects one.
- * Throws `E_USAGE`.
+ * The node's own directory, given either that or its `base-dir`. Several nodes may share a `base-dir`;
+ * `nodeName` then selects one. Throws `E_USAGE`.
  */
 export async function nodeDirectory(directory: string, nodeName?: string): Promise<string> {
   const entries = await readdir(directory).catch((cause: unknown) => {
@@ -30,13 +35,18 @@ export async function nodeDirectory(directory: string, nodeName?: string): Promi
   if (chosen !== undefined) return join(directory, chosen);
   if (nodes.length === 0) throw noNode(directory);
   throw new DrError('E_USAGE', {
-    message: `${directory} holds the data of several Restate nodes (${nodes.join(', ')}). Nothing was read or changed.`,
+    message:
+      `${directory} holds the data of several Restate nodes (${nodes.join(', ')}). ` +
+      'Nothing was read or changed.',
     hint: `Specify the directory of one node, such as ${join(directory, nodes[0] ?? '')}.`,
     context: { directory },
   });
 }
 
-/** The node's own directory, by its path alone. The configuration may name either that directory or its `base-dir`. */
+/**
+ * The node's own directory, by its path alone. The configuration may name either that directory or its
+ * `base-dir`.
+ */
 export function ownDirectory(dataDir: string, nodeName: string): string {
   return basename(dataDir) === nodeName ? dataDir : join(dataDir, nodeName);
 }
@@ -72,7 +82,8 @@ export async function listStoredPartitions(nodeDir: string): Promise<readonly nu
 export async function findSeparateWal(nodeDir: string): Promise<string | undefined> {
   const [, directory = ''] =
     /^\s*wal_dir=(.*)$/m.exec((await readOptions(join(nodeDir, LOG_STORE))) ?? '') ?? [];
-  // By default this is the node's own log-store. In a copied directory, the path still points to the original.
+  // By default this is the node's own log-store. In a copied directory, the path still points to the
+  // original.
   return isAbsolute(directory) && !directory.endsWith(`/${basename(nodeDir)}/${LOG_STORE}`)
     ? directory
     : undefined;

@@ -21,7 +21,9 @@ interface LocalNode extends NodeLocation {
   readonly configFile?: string;
 }
 
-/** Controls nodes that are processes on this machine, each started with its own Restate configuration file. */
+/**
+ * Controls nodes that are processes on this machine, each started with its own Restate configuration file.
+ */
 export class LocalNodeControl implements NodeControl {
   readonly controlledBy = 'tool';
   readonly marker = readMarker;
@@ -45,13 +47,16 @@ export class LocalNodeControl implements NodeControl {
     if (typeof holder === 'number')
       throw new PortError('unavailable', {
         subject: `restate ${node.name}`,
-        message: `process ${holder}, which vlog-dr did not start, uses the node's directory. Stop that process first`,
+        message:
+          `process ${holder}, which vlog-dr did not start, uses the node's directory. ` +
+          'Stop that process first',
       });
   }
 
   /**
    *   1. Copy the directory, and give the copy its final name only when it is complete.
-   *   2. Delete the original. A crash in between leaves a complete copy, and the next run resumes at this step.
+   *   2. Delete the original. A crash in between leaves a complete copy, and the next run resumes at this
+   *      step.
    */
   async setMetadataAside(node: NodeLocation, runId: string): Promise<string> {
     const metadata = join(await nodeDirectory(dataDirOf(node), node.name), METADATA_DIRECTORY);
@@ -96,7 +101,9 @@ export class LocalNodeControl implements NodeControl {
     if (await pollUntil(this.#clock, STARTING, isListening)) return;
     throw new PortError('unavailable', {
       subject: `restate ${node.name}`,
-      message: `the node was started but is not listening; see its output in ${this.#processes.output(node.name)}`,
+      message:
+        'the node was started but is not listening; ' +
+        `see its output in ${this.#processes.output(node.name)}`,
     });
   }
 
@@ -120,9 +127,9 @@ function dataDirOf({ name, dataDir }: NodeLocation): string {
 }
 
 /**
- * Finds `restate-server`: in `VLOG_DR_RESTATE_SERVER`, then in an npm package beside vlog-dr or in the current project,
- * then in PATH. A package's binary is used directly, because stopping its launcher would leave the server running.
- * Throws `E_PROGRAM_MISSING`.
+ * Finds `restate-server`: in `VLOG_DR_RESTATE_SERVER`, then in an npm package beside vlog-dr or in the
+ * current project, then in PATH. A package's binary is used directly, because stopping its launcher would
+ * leave the server running. Throws `E_PROGRAM_MISSING`.
  */
 export async function serverProgram(): Promise<string> {
   const { VLOG_DR_RESTATE_SERVER: wanted } = process.env;

@@ -31,8 +31,9 @@ export function connectTo(address: string): Promise<'accepted' | 'refused' | 'fa
 }
 
 /**
- * A running node holds a lock on the `LOCK` file of each of its databases, even while it is frozen or shutting down.
- * Returns the pid of a holder, `none` if there is none, and `unknown` if this system does not list its locks.
+ * A running node holds a lock on the `LOCK` file of each of its databases, even while it is frozen or
+ * shutting down. Returns the pid of a holder, `none` if there is none, and `unknown` if this system does not
+ * list its locks.
  */
 export async function findLockHolder(nodeDir: string): Promise<number | 'none' | 'unknown'> {
   const table = await readFile('/proc/locks', 'utf8').catch(() => undefined);
@@ -43,14 +44,17 @@ export async function findLockHolder(nodeDir: string): Promise<number | 'none' |
       stat(join(nodeDir, name, 'LOCK'), { bigint: true }).catch(() => undefined),
     ),
   );
-  // Some file systems list another device than `stat` reports, so only inodes are compared. A false match is safe.
+  // Some file systems list another device than `stat` reports, so only inodes are compared. A false match is
+  // safe.
   const inodes = new Set(files.flatMap((file) => file?.ino.toString() ?? []));
   for (const [, pid, inode = ''] of table.matchAll(/ WRITE +(-?\d+) +\w+:\w+:(\d+) /g))
     if (inodes.has(inode)) return Number(pid);
   return 'none';
 }
 
-/** Whether the address names this machine. A loopback address does, although it may also be a port-forward. */
+/**
+ * Whether the address names this machine. A loopback address does, although it may also be a port-forward.
+ */
 export function isOwnAddress(address: string): boolean {
   const host = hostName(address);
   if (host === undefined) return socketPath(address) !== undefined;
@@ -79,8 +83,8 @@ export async function readDirectoryUse(node: NodeLocation): Promise<'used' | 'un
 }
 
 /**
- * Whether the node would run on this machine. If not, a directory here may be a copy, or a mount whose locks are held
- * on another host.
+ * Whether the node would run on this machine. If not, a directory here may be a copy, or a mount whose locks
+ * are held on another host.
  */
 export async function belongsHere(node: NodeLocation, locations: readonly NodeLocation[]): Promise<boolean> {
   const directory = directoryOf(node);
@@ -89,8 +93,8 @@ export async function belongsHere(node: NodeLocation, locations: readonly NodeLo
 }
 
 /**
- * Whether a node that has no data belongs on this machine. It does if its empty directory is here, or if the directory
- * of another node with the same host name is here.
+ * Whether a node that has no data belongs on this machine. It does if its empty directory is here, or if the
+ * directory of another node with the same host name is here.
  */
 async function hasLostDirectoryHere(
   node: NodeLocation,

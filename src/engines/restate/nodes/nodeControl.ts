@@ -11,7 +11,9 @@ export function locateNode(locations: readonly NodeLocation[], name: string): No
   const node = locations.find((one) => one.name === name);
   if (node !== undefined) return node;
   throw new DrError('E_CONFIG', {
-    message: `Node ${name} must be restarted, but the configuration does not list it. The node was not changed.`,
+    message:
+      `Node ${name} must be restarted, but the configuration does not list it. ` +
+      'The node was not changed.',
     hint: 'Add it to `nodes`, with its name, address and dataDir, and plan again.',
   });
 }
@@ -39,7 +41,10 @@ export function identAt(nodes: readonly NodeEvidence[], address: string): NodeId
   return answer?.kind === 'answered' ? answer.ident : undefined;
 }
 
-/** Waits until each expected node has joined and `isCurrent` accepts its register versions. Returns the names of those that did not. */
+/**
+ * Waits until each expected node has joined and `isCurrent` accepts its register versions. Returns the names
+ * of those that did not.
+ */
 export async function awaitNodesJoined(
   context: RestateContext,
   expected: readonly NodeLocation[],

@@ -12,7 +12,8 @@ import { nodeHost } from './drivers/runner.ts';
 import { systemctl } from './drivers/systemd.ts';
 
 /**
- * The shell commands, ready to paste, that an operator uses to stop a node, change its directory and start it again.
+ * The shell commands, ready to paste, that an operator uses to stop a node, change its directory and start it
+ * again.
  */
 export interface NodeCommands {
   readonly where: string;
@@ -57,12 +58,14 @@ function withDocker({ name, container = name }: NodeLocation): NodeCommands {
   return {
     where: `On the host of ${name}`,
     stop: [
-      `if [ ${inspect('.HostConfig.AutoRemove')} = true ]; then ${refusal}; else docker stop -t ${GRACE_SECONDS} ${quoted}; fi`,
+      `if [ ${inspect('.HostConfig.AutoRemove')} = true ]; then ${refusal}; ` +
+        `else docker stop -t ${GRACE_SECONDS} ${quoted}; fi`,
     ],
     start: [`docker start ${quoted}`],
     // Use the node's own image, because another image might have to be pulled first.
     offline: (script) => [
-      `docker run --rm --volumes-from ${quoted} --user ${inspect('.Config.User')} --entrypoint sh ${inspect('.Image')} ${shellText(['-c', script])}`,
+      `docker run --rm --volumes-from ${quoted} --user ${inspect('.Config.User')} --entrypoint ` +
+        `sh ${inspect('.Image')} ${shellText(['-c', script])}`,
     ],
   };
 }
@@ -84,7 +87,8 @@ function withKubernetes(control: KubernetesControl, node: NodeLocation): NodeCom
     start: [command('patch', 'pod', pod, '-p', RELEASE_PATCH)],
     // The copy has the pod's image, volumes, tolerations and pull secrets, but not its labels or probes.
     offline: (script) => [
-      `${command('debug', pod, `--copy-to=${helper}`, '--profile=baseline')} -c ${container} -- sleep ${HELPER_SECONDS}`,
+      `${command('debug', pod, `--copy-to=${helper}`, '--profile=baseline')} -c ` +
+        `${container} -- sleep ${HELPER_SECONDS}`,
       command('wait', '--for=condition=Ready', '--timeout=5m', `pod/${helper}`),
       command('exec', helper, '--', 'sh', '-c', script),
       command('delete', 'pod', helper, '--now'),
@@ -92,7 +96,9 @@ function withKubernetes(control: KubernetesControl, node: NodeLocation): NodeCom
   };
 }
 
-/** The hooks run by themselves. These commands are printed only if the status hook cannot reach a node's host. */
+/**
+ * The hooks run by themselves. These commands are printed only if the status hook cannot reach a node's host.
+ */
 function withHooks(control: HooksControl, node: NodeLocation): NodeCommands {
   const hook = (words: readonly string[]) =>
     shellText(['env', `VLOG_DR_NODE=${node.name}`, `VLOG_DR_NODE_HOST=${nodeHost(node)}`, ...words]);

@@ -22,8 +22,8 @@ interface OperatorContext {
 }
 
 /**
- * Controls nodes that this tool cannot stop or start itself. It prints the exact commands for each node, and continues
- * when it observes their effect at the node's address.
+ * Controls nodes that this tool cannot stop or start itself. It prints the exact commands for each node, and
+ * continues when it observes their effect at the node's address.
  */
 export class OperatorNodeControl implements NodeControl {
   readonly controlledBy = 'operator';
@@ -59,7 +59,8 @@ export class OperatorNodeControl implements NodeControl {
     const [aside, partial] = [`data.${runId}.old`, `data.${runId}.partial.old`];
     const move = `[ ! -e "$d" ] || mv "$d" ${partial}/ || exit`;
     const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
-    // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's data.
+    // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's
+    // data.
     const script = `[ ! -e ${aside} ] || exit 0; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`;
     this.#setAside(node, shellText(['sh', '-c', script]), 'all its old data');
   }
@@ -73,9 +74,9 @@ export class OperatorNodeControl implements NodeControl {
   }
 
   /**
-   * Prints a script that is idempotent, and that fails visibly if the node's directory does not exist. A node that
-   * lacks the part, such as the metadata of a node that uses etcd, has nothing to move. Returns the node's own
-   * directory.
+   * Prints a script that is idempotent, and that fails visibly if the node's directory does not exist. A node
+   * that lacks the part, such as the metadata of a node that uses etcd, has nothing to move. Returns the
+   * node's own directory.
    */
   #setAside(node: NodeLocation, script: string, what: string): string {
     const dataDir = node.dataDir ?? defaultDataDir(this.#context.processControl, node.name);

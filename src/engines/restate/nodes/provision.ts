@@ -6,7 +6,10 @@ import { formatReplication } from '../format/flexbuffers.ts';
 const METHOD = 'node_ctl_svc.NodeCtlSvc/ProvisionCluster';
 const TIMEOUT_MS = 60_000;
 
-/** Provisions a cluster without partitions, as `restatectl provision --num-partitions 0` does. Does nothing if it is provisioned. */
+/**
+ * Provisions a cluster without partitions, as `restatectl provision --num-partitions 0` does. Does nothing if
+ * it is provisioned.
+ */
 export async function provisionWithoutPartitions(
   client: RestateClient,
   address: string,
@@ -19,7 +22,8 @@ export async function provisionWithoutPartitions(
     log_provider: 'replicated',
     log_replication: copies,
   };
-  // Partitions cannot be removed, so a dry run first checks that this version does not substitute its default.
+  // Partitions cannot be removed, so a dry run first checks that this version does not substitute its
+  // default.
   const { cluster_configuration: planned } = await client.ask<{
     cluster_configuration: { num_partitions?: number } | null;
   }>(address, { method: METHOD, request: { ...request, dry_run: true } });

@@ -7,9 +7,9 @@ while read -r _; do pid=; done
 rm -rf -- "$2" || { sleep 1; rm -rf -- "$2"; }`;
 
 /**
- * Kills a child process and deletes its directory if this process ends without cleaning up: after SIGKILL, a second
- * interrupt, a hangup or a closed pipe. A temporary node holds a copy of production data, so it must not be left behind.
- * Returns a function that stops the reaper.
+ * Kills a child process and deletes its directory if this process ends without cleaning up: after SIGKILL, a
+ * second interrupt, a hangup or a closed pipe. A temporary node holds a copy of production data, so it must
+ * not be left behind. Returns a function that stops the reaper.
  */
 export function startReaper(child: ChildProcess, dir: string): () => Promise<void> {
   // The reaper has its own session, so that the terminal's signals do not reach it.

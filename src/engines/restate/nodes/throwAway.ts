@@ -39,8 +39,8 @@ const STARTING = { forMs: 60_000, everyMs: 100 };
 const REQUEST_MS = 30_000;
 
 /**
- * The node inherits no environment, because `RESTATE_*` and `AWS_*` variables could point it at the production metadata
- * store or bucket. It has no ingress.
+ * The node inherits no environment, because `RESTATE_*` and `AWS_*` variables could point it at the
+ * production metadata store or bucket. It has no ingress.
  */
 export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRestate> {
   const { dir, clock, defer } = launch;
@@ -76,7 +76,10 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
   });
 }
 
-/** Restate refuses `file://` for snapshots, so the directory is served as a bucket that supports only downloads. */
+/**
+ * Restate refuses `file://` for snapshots, so the directory is served as a bucket that supports only
+ * downloads.
+ */
 async function serveReadOnly({ dir, defer, clock }: Launch): Promise<string> {
   const server = createServer(async (request, response) => {
     const key = (request.url ?? '').replace(/^\/|\?.*$/g, '');

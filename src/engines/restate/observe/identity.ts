@@ -11,7 +11,10 @@ export function cachedNodes({ answer }: NodeEvidence): NodesConfiguration | unde
   return answer.kind === 'answered' ? decodedOrUndefined(answer.caches.get(NODES), decodeNodes) : undefined;
 }
 
-/** Refuses to continue if the addresses lead to several clusters: a read could then go to one of them, and a write to another. */
+/**
+ * Refuses to continue if the addresses lead to several clusters: a read could then go to one of them, and a
+ * write to another.
+ */
 export function assertOneRestateCluster(observed: readonly NodeEvidence[]): void {
   const clusters = grouped(observed, (node) => cachedNodes(node)?.fingerprint || undefined);
   if (clusters.size < 2) return;
@@ -20,13 +23,15 @@ export function assertOneRestateCluster(observed: readonly NodeEvidence[]): void
   );
   throw refusal('E_WRONG_CLUSTER', {
     message: `The addresses lead to ${clusters.size} different clusters: ${sides.join('; ')}.`,
-    hint: 'Stop the nodes of the cluster that you do not want to keep. `vlog-dr assess` shows which one the configuration names.',
+    hint:
+      'Stop the nodes of the cluster that you do not want to keep. ' +
+      '`vlog-dr assess` shows which one the configuration names.',
   });
 }
 
 /**
- * Queries the addresses at which the nodes look for their metadata store, except those that are already known. If one
- * of them belongs to another cluster, a node that restarts may join that cluster.
+ * Queries the addresses at which the nodes look for their metadata store, except those that are already
+ * known. If one of them belongs to another cluster, a node that restarts may join that cluster.
  */
 export async function checkMetadataAddresses(
   cluster: RestateCluster,

@@ -4,7 +4,9 @@ import type { RestateCluster } from '../cluster.ts';
 import { PROBE_SERVICE } from '../format/commands.ts';
 import { type Fields, parseJson, recordIn } from '../format/flexbuffers.ts';
 
-/** Queries about the invocations of an application. Each throws `PortError` if the admin API cannot answer. */
+/**
+ * Queries about the invocations of an application. Each throws `PortError` if the admin API cannot answer.
+ */
 type Tables = Pick<RestateCluster, 'queryApplication'>;
 
 /** An invocation that waits for the result of another one. */
@@ -27,7 +29,8 @@ export async function listPendingCalls(tables: Tables): Promise<PendingCall[]> {
   if (open.length === 0) return [];
   const targets = new Map(open.map(({ id, target }) => [String(id), String(target)]));
   const rows = await tables.queryApplication(
-    `SELECT id, entry_lite_json FROM sys_journal WHERE entry_type IN (${WAITING_ENTRIES.join(', ')}) AND id IN (SELECT id ${OPEN})`,
+    `SELECT id, entry_lite_json FROM sys_journal WHERE entry_type IN (${WAITING_ENTRIES.join(', ')}) ` +
+      `AND id IN (SELECT id ${OPEN})`,
   );
   const calls = new Map<string, PendingCall>();
   const answered = new Set<string>();
@@ -75,7 +78,10 @@ export interface PinnedInvocation {
   readonly deployment: string;
 }
 
-/** Open invocations that are pinned to a deployment which is not registered. Registering it again gives it another id. */
+/**
+ * Open invocations that are pinned to a deployment which is not registered. Registering it again gives it
+ * another id.
+ */
 export async function listPinnedToLostDeployments(tables: Tables): Promise<PinnedInvocation[]> {
   const open = await tables.queryApplication(
     `SELECT id, target, pinned_deployment_id ${OPEN} AND pinned_deployment_id IS NOT NULL`,
@@ -100,12 +106,14 @@ export async function listProbes(tables: Tables): Promise<string[]> {
 }
 
 /**
- * Whether the stored invocations were accepted with controlled idempotent sharding; `undefined` if none of them shows it. Without that
- * feature, the partition key of a call to a service is the hash of its idempotency key.
+ * Whether the stored invocations were accepted with controlled idempotent sharding; `undefined` if none of
+ * them shows it. Without that feature, the partition key of a call to a service is the hash of its
+ * idempotency key.
  */
 export async function detectIdempotentSharding(tables: Tables): Promise<boolean | undefined> {
   const rows = await tables.queryApplication(
-    "SELECT * FROM sys_invocation_status WHERE target_service_ty = 'service' AND idempotency_key IS NOT NULL ORDER BY created_at LIMIT 20",
+    "SELECT * FROM sys_invocation_status WHERE target_service_ty = 'service' AND " +
+      'idempotency_key IS NOT NULL ORDER BY created_at LIMIT 20',
   );
   // The partition key of a scoped invocation depends only on its scope.
   const oldest = rows.find(({ scope }) => scope === undefined || scope === null);

@@ -20,12 +20,16 @@ export interface LivenessDeps extends Pick<RestateCluster, 'copies' | 'settings'
 type Witness = Pick<ClusterNode, 'id' | 'address'>;
 
 /**
- * Restate's failure detector notices a crash within two seconds by default. The extra time allows for a busy witness.
+ * Restate's failure detector notices a crash within two seconds by default. The extra time allows for a busy
+ * witness.
  */
 const GOSSIP = { forMs: 8_000, everyMs: 250 };
 const TAIL_INTERVAL_MS = 1_000;
 
-/** Asks the reachable nodes for signs of life from the unreachable ones. A node without a sign may still be running. */
+/**
+ * Asks the reachable nodes for signs of life from the unreachable ones. A node without a sign may still be
+ * running.
+ */
 export async function findSignsOfLife(
   deps: LivenessDeps,
   observed: readonly NodeEvidence[],
@@ -79,7 +83,10 @@ async function askWitnesses(
   ];
 }
 
-/** A tail can advance once after a crash, when a late message arrives. So it must advance in two intervals in a row. */
+/**
+ * A tail can advance once after a crash, when a late message arrives. So it must advance in two intervals in
+ * a row.
+ */
 async function watchTails(
   deps: LivenessDeps,
   witnesses: readonly Witness[],

@@ -17,17 +17,19 @@ import {
 } from '../nodes/dataLayout.ts';
 
 /**
- * Matches the marker that Restate writes once into a new log-store. We search RocksDB's files for it, to avoid opening
- * Restate's database. The pattern includes the key, because records may contain similar JSON. It omits the key's first
- * letter, which a table file leaves out if the previous key shares it.
+ * Matches the marker that Restate writes once into a new log-store. We search RocksDB's files for it, to
+ * avoid opening Restate's database. The pattern includes the key, because records may contain similar JSON.
+ * It omits the key's first letter, which a table file leaves out if the previous key shares it.
  */
 const NODE_MARK = /torage-marker[\s\S]{1,8}\{"id":(\d{1,9}),"created_at":"[^"]{1,64}"\}/g;
-/** The overlap between chunks. It is longer than the marker, so a marker that spans two chunks is still found. */
+/**
+ * The overlap between chunks. It is longer than the marker, so a marker that spans two chunks is still found.
+ */
 const MARK_BYTES = 128;
 
 /**
- * Reads which node and cluster a stopped node's directory belongs to. `directory` is Restate's `base-dir`, or the
- * node's own directory in it. Changes nothing. Throws `E_USAGE` if there is no node directory.
+ * Reads which node and cluster a stopped node's directory belongs to. `directory` is Restate's `base-dir`, or
+ * the node's own directory in it. Changes nothing. Throws `E_USAGE` if there is no node directory.
  */
 export async function readMarker(directory: string, nodeName?: string): Promise<OfflineMarker> {
   const nodeDir = await nodeDirectory(directory, nodeName);
@@ -64,13 +66,15 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
   const files = (await listOrEmpty(logStore)).filter((name) => /\.(log|sst)$/.test(name));
   const found = new Set<number>();
   for (const file of files.toSorted()) for await (const id of marksIn(join(logStore, file))) found.add(id);
-  // The marker may be compressed. That happens in a write-ahead log if digits of the marker's date repeat, and in every
-  // table file of Restate 1.6.
+  // The marker may be compressed. That happens in a write-ahead log if digits of the marker's date repeat,
+  // and in every table file of Restate 1.6.
   if (found.size === 0)
     for (const file of files) for (const id of await compressedMarksIn(join(logStore, file))) found.add(id);
   if (found.size <= 1) return [...found][0];
   throw new DrError('E_CORRUPT', {
-    message: `${logStore} contains the markers of several nodes: ${[...found].join(' and ')}. It was not used or changed.`,
+    message:
+      `${logStore} contains the markers of several nodes: ${[...found].join(' and ')}. ` +
+      'It was not used or changed.',
     context: { logStore },
   });
 }
@@ -79,8 +83,8 @@ async function nodeMark(logStore: string): Promise<number | undefined> {
 const MARK_KEY = 'storage-marker';
 const ZSTD_FRAME = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
 /**
- * The marker's table file holds only a few more of the log-server's numbers and no records, so larger files are
- * skipped.
+ * The marker's table file holds only a few more of the log-server's numbers and no records, so larger files
+ * are skipped.
  */
 const MARK_TABLE_BYTES = 64 * 1024 * 1024;
 

@@ -15,7 +15,10 @@ import { type FoundTails, findArchivedTails, type TailSearch } from '../archive/
 import type { RecordAccess, RestateCluster } from '../cluster.ts';
 import { decodeRecord } from '../format/envelope.ts';
 
-/** Bounds the time and the memory that a plan takes. The logs share it equally, and each log's newest records are read first. */
+/**
+ * Bounds the time and the memory that a plan takes. The logs share it equally, and each log's newest records
+ * are read first.
+ */
 const MAX_RECORDS = 250_000;
 const MIN_RECORDS_PER_LOG = 5_000;
 const CHUNK = 2_000n;
@@ -37,7 +40,10 @@ export interface LossReport {
   readonly archived?: FoundTails;
 }
 
-/** Returns `undefined` if no log is shortened, or if the nodes have not joined a cluster and so serve no records. */
+/**
+ * Returns `undefined` if no log is shortened, or if the nodes have not joined a cluster and so serve no
+ * records.
+ */
 export async function observeLoss(
   cluster: RestateCluster,
   evidence: SetEvidence,
@@ -105,8 +111,8 @@ function knownTail({ segments }: RebuiltLog): bigint {
 }
 
 /**
- * Records that were not returned, from `gapFrom` up to the previous item. If `isUnread` is set, they may survive but
- * were not read.
+ * Records that were not returned, from `gapFrom` up to the previous item. If `isUnread` is set, they may
+ * survive but were not read.
  */
 interface Gap {
   readonly gapFrom: bigint;

@@ -10,11 +10,13 @@ import type { NodeLocation } from '../cluster.ts';
 
 /** Tells when a node has stopped or started, if no process manager can be asked. */
 export interface NodeWatch {
-  /** Whether Restate itself answers at the node's address. A proxy that accepts the connection does not count. */
+  /**
+   * Whether Restate itself answers at the node's address. A proxy that accepts the connection does not count.
+   */
   answers(node: NodeLocation): Promise<boolean>;
   /**
-   * Resolves only on positive evidence that the node is stopped. If there is no such evidence yet, it first calls
-   * `stop`, which stops the node or asks the operator to stop it.
+   * Resolves only on positive evidence that the node is stopped. If there is no such evidence yet, it first
+   * calls `stop`, which stops the node or asks the operator to stop it.
    */
   ensureStopped(node: NodeLocation, stop: () => void | Promise<void>): Promise<void>;
 }
@@ -45,9 +47,10 @@ interface WatchDeps {
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 500 };
 
 /**
- * A failed connection never shows that a node is stopped. A port-forward may be gone, or may accept and then close the
- * connection, and an HTTP proxy or a load balancer may report an error, all while the node keeps serving. The other
- * nodes' failure detectors do not show it either, because they also report a frozen or isolated node as dead.
+ * A failed connection never shows that a node is stopped. A port-forward may be gone, or may accept and then
+ * close the connection, and an HTTP proxy or a load balancer may report an error, all while the node keeps
+ * serving. The other nodes' failure detectors do not show it either, because they also report a frozen or
+ * isolated node as dead.
  *
  * A node counts as stopped only if it does not answer, and one of the following holds:
  *   - It belongs on this machine, and no process holds its directory.
@@ -77,7 +80,8 @@ export class EvidenceNodeWatch implements NodeWatch {
       if (state === 'stopped') return true;
       if (state === 'unknown') return listener?.hasAnnouncedShutdown || (await confirmation.isGiven());
       await confirmation.withdraw();
-      // A node that is shutting down accepts no connection. One that does has been restarted, and must stop again.
+      // A node that is shutting down accepts no connection. One that does has been restarted, and must stop
+      // again.
       if (state === 'answers' && listener?.isOpen !== true)
         listener = (await probe.listenForShutdown(node)) ?? listener;
       return false;
@@ -101,10 +105,16 @@ export class EvidenceNodeWatch implements NodeWatch {
   }
 }
 
-/** A node that is in the middle of stopping provides its evidence within this time, so the operator is not asked yet. */
+/**
+ * A node that is in the middle of stopping provides its evidence within this time, so the operator is not
+ * asked yet.
+ */
 const ASK_AFTER_MS = 3_000;
 
-/** The operator's statement that a node has stopped: an answer at the terminal, or else a file that the operator creates. */
+/**
+ * The operator's statement that a node has stopped: an answer at the terminal, or else a file that the
+ * operator creates.
+ */
 class Confirmation {
   readonly #deps: WatchDeps;
   readonly #node: NodeLocation;
@@ -130,7 +140,9 @@ class Confirmation {
       // The answer may come much later, so ask the node once more.
       if (await prompter.confirm({ message, flag: '--yes' })) return !(await probe.answers(this.#node));
       throw new DrError('E_CONSENT_MISSING', {
-        message: `${name} is not known to have stopped, so its directory was not touched. The steps before this one are done.`,
+        message:
+          `${name} is not known to have stopped, so its directory was not touched. ` +
+          'The steps before this one are done.',
         hint: `Stop ${name}, and resume the run.`,
       });
     }
@@ -138,7 +150,8 @@ class Confirmation {
     this.#isRequested = true;
     await mkdir(dirname(this.#file), { recursive: true });
     reporter.note(
-      `${problem} When you have checked on its host that it has stopped, run this on the machine of vlog-dr:\n    ${shellText(['touch', this.#file])}`,
+      `${problem} When you have checked on its host that it has stopped, ` +
+        `run this on the machine of vlog-dr:\n    ${shellText(['touch', this.#file])}`,
     );
     return false;
   }

@@ -64,8 +64,8 @@ export async function readIdent(client: RestateClient, address: string): Promise
 }
 
 /**
- * Reads a node's cached registers. A node that never had a register caches an empty one of version 0, which is left
- * out.
+ * Reads a node's cached registers. A node that never had a register caches an empty one of version 0, which
+ * is left out.
  */
 export async function readCaches(client: RestateClient, address: string): Promise<RegisterSet> {
   const read = await Promise.all(
@@ -86,8 +86,9 @@ async function readCached(client: RestateClient, address: string, kind: string):
 const SCHEMA_READS = 3;
 
 /**
- * A recovery copies the schema without interpreting it, so an unknown encoding hides only its version. The node reports
- * that separately. The version belongs to the bytes if it is the same before and after they are read.
+ * A recovery copies the schema without interpreting it, so an unknown encoding hides only its version. The
+ * node reports that separately. The version belongs to the bytes if it is the same before and after they are
+ * read.
  */
 async function readOpaqueSchema(client: RestateClient, address: string): Promise<RegisterValue | undefined> {
   const readVersion = async () => (await readIdent(client, address)).versions.get(SCHEMA) ?? 0;
@@ -134,8 +135,8 @@ export function addressesIn(caches: RegisterSet): string[] {
 }
 
 /**
- * Removes duplicates, because a node may be configured under another address than it advertises. A node that answers at
- * any address counts as reachable, even if its advertised address cannot be reached from here.
+ * Removes duplicates, because a node may be configured under another address than it advertises. A node that
+ * answers at any address counts as reachable, even if its advertised address cannot be reached from here.
  */
 export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
   const advertised = new Map<string, string>();
@@ -157,8 +158,9 @@ export function onceEach(observed: readonly NodeEvidence[]): NodeEvidence[] {
 }
 
 /**
- * Removes the unreachable addresses of nodes that answer elsewhere but have not joined. Such a node reports no id, so
- * it is recognized by its configured name, or by the address that it advertises. `names` is keyed by address.
+ * Removes the unreachable addresses of nodes that answer elsewhere but have not joined. Such a node reports
+ * no id, so it is recognized by its configured name, or by the address that it advertises. `names` is keyed
+ * by address.
  */
 export function withoutFormerAddresses(
   observed: readonly NodeEvidence[],
@@ -176,7 +178,8 @@ export function withoutFormerAddresses(
         ...listed.filter((node) => node.name === name).map(({ address }) => normalAddress(address)),
       ]),
   );
-  // An address that the configuration gives to a node stays, because that node may have taken it over and be down.
+  // An address that the configuration gives to a node stays, because that node may have taken it over and be
+  // down.
   return observed.filter(
     ({ address, answer }) => answer.kind === 'answered' || names.has(address) || !former.has(address),
   );
@@ -193,9 +196,9 @@ function registerIn(bytes: Uint8Array): RegisterValue | undefined {
 const LATER_MS = 100;
 
 /**
- * Yields the addresses whose nodes answer, in the given order, except that slow nodes come last. A frozen node
- * therefore delays no call, and is never sent a write whose outcome would then be unknown. Throws `unavailable` if no
- * node answers.
+ * Yields the addresses whose nodes answer, in the given order, except that slow nodes come last. A frozen
+ * node therefore delays no call, and is never sent a write whose outcome would then be unknown. Throws
+ * `unavailable` if no node answers.
  */
 export async function* answering(
   client: RestateClient,
@@ -223,8 +226,8 @@ export async function* answering(
 }
 
 /**
- * Tries the calls on each node that answers, and returns the first reply. It moves on only after a failure that certainly had no
- * effect, so a write is never applied twice.
+ * Tries the calls on each node that answers, and returns the first reply. It moves on only after a failure
+ * that certainly had no effect, so a write is never applied twice.
  */
 export async function askFirstAble<Reply extends object>(
   client: RestateClient,
@@ -247,8 +250,8 @@ interface Asked {
 }
 
 /**
- * The `GetIdent` requests in flight. Hundreds of registers are read concurrently, and each read would otherwise ask
- * every node first.
+ * The `GetIdent` requests in flight. Hundreds of registers are read concurrently, and each read would
+ * otherwise ask every node first.
  */
 const underWay = new WeakMap<RestateClient, Map<string, Promise<Asked>>>();
 

@@ -57,13 +57,13 @@ export interface RestateExtra {
     readonly partitions?: number;
     readonly nodes: readonly { readonly name: string; readonly id: number }[];
     /**
-     * The time of planning, in seconds. Values that no source remembers start at this number, which puts them above
-     * those of every earlier recovery.
+     * The time of planning, in seconds. Values that no source remembers start at this number, which puts them
+     * above those of every earlier recovery.
      */
     readonly plannedAt?: number;
     /**
-     * If set, the cluster continues without its unreachable nodes. Lists the nodes that were declared lost, by name or
-     * id.
+     * If set, the cluster continues without its unreachable nodes. Lists the nodes that were declared lost,
+     * by name or id.
      */
     readonly lost?: readonly string[];
   };
@@ -166,8 +166,8 @@ export async function observeRestate(
 }
 
 /**
- * Calls each partition as a client would, which makes it write a record. A partition whose log accepts no records is
- * not called, because the call would only time out and reveal nothing new.
+ * Calls each partition as a client would, which makes it write a record. A partition whose log accepts no
+ * records is not called, because the call would only time out and reveal nothing new.
  */
 async function observeAnswers(
   cluster: RestateCluster,
@@ -219,8 +219,9 @@ async function observeStore({ registers }: RestateCluster): Promise<RestateObser
 }
 
 /**
- * Returns the registers of the store and of its survivors. A survivor may be stale. It counts as the store only if
- * nodes still cache the newest registers; otherwise it counts as a backup, so the rebuilt versions are raised above it.
+ * Returns the registers of the store and of its survivors. A survivor may be stale. It counts as the store
+ * only if nodes still cache the newest registers; otherwise it counts as a backup, so the rebuilt versions
+ * are raised above it.
  */
 function storesOf(
   store: RestateObservation['store'],
@@ -243,8 +244,8 @@ interface FoundMarker {
 }
 
 /**
- * Whether the marker belongs to another configured node. Hosts often use the same paths, so a remote node's path may
- * lead to the directory of this host's own node.
+ * Whether the marker belongs to another configured node. Hosts often use the same paths, so a remote node's
+ * path may lead to the directory of this host's own node.
  */
 export function isOfAnother(
   { nodeName }: OfflineMarker,
@@ -255,8 +256,8 @@ export function isOfAnother(
 }
 
 /**
- * Reads the markers of the nodes, running or not, whose directories are accessible. Reads plain files and opens no
- * database.
+ * Reads the markers of the nodes, running or not, whose directories are accessible. Reads plain files and
+ * opens no database.
  */
 async function observeMarkers(
   processControl: NodeControl,

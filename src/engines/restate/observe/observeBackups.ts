@@ -8,7 +8,8 @@ export interface FoundBackups {
 }
 
 /**
- * If the repository is unreachable, the recovery continues without its evidence, unless the operator named a backup.
+ * If the repository is unreachable, the recovery continues without its evidence, unless the operator named a
+ * backup.
  */
 export async function observeBackups(
   deps: { readonly backups?: SetBackups },
@@ -32,8 +33,8 @@ async function readBackups(
   const there = await backups.clusters();
   const own = known ?? (there.length === 1 ? there[0] : undefined);
   const newest = own === undefined ? { sound: [], problems: [] } : await newestBackups(backups, own);
-  // A named backup is included whichever cluster it belongs to, so that a foreign one is refused explicitly instead of
-  // ignored.
+  // A named backup is included whichever cluster it belongs to, so that a foreign one is refused explicitly
+  // instead of ignored.
   const named = await Promise.all(ids.map((id) => namedBackup(backups, there, id)));
   const found = [...newest.sound, ...named].map(({ ref, document }) => ({
     name: `the backup of ${new Date(ref.takenAt).toISOString()}`,
@@ -43,8 +44,8 @@ async function readBackups(
 }
 
 /**
- * Returns the newest readable backup. If it was taken from the nodes' caches, also returns the newest backup of the
- * store, because no node caches epochs and rules. A damaged backup is reported and skipped.
+ * Returns the newest readable backup. If it was taken from the nodes' caches, also returns the newest backup
+ * of the store, because no node caches epochs and rules. A damaged backup is reported and skipped.
  */
 async function newestBackups(backups: SetBackups, fingerprint: bigint) {
   const sound: Extract<Awaited<ReturnType<SetBackups['read']>>, { readonly document: unknown }>[] = [];

@@ -14,8 +14,8 @@ import type { RestateCluster } from '../cluster.ts';
 import { decodeChains, decodeEpoch, decodeNodes, decodePartitionTable } from '../format/decode.ts';
 
 /**
- * Decodes a set of registers. A register that cannot be decoded is left out: a damaged copy is not evidence, and does
- * not block the recovery as long as another copy exists.
+ * Decodes a set of registers. A register that cannot be decoded is left out: a damaged copy is not evidence,
+ * and does not block the recovery as long as another copy exists.
  */
 export function decodeSet(
   source: FoundSet['source'],
@@ -52,10 +52,10 @@ export function decodeSet(
 }
 
 /**
- * Explains why the store is out of date, if nodes have cached newer registers than it holds. Such a store was partly
- * emptied or restored from an old copy. It still accepts writes, but refuses every change that a node makes to those
- * registers. Read `versions` after asking the nodes: they learn everything from the store, so a current store is then
- * never behind them.
+ * Explains why the store is out of date, if nodes have cached newer registers than it holds. Such a store was
+ * partly emptied or restored from an old copy. It still accepts writes, but refuses every change that a node
+ * makes to those registers. Read `versions` after asking the nodes: they learn everything from the store, so
+ * a current store is then never behind them.
  */
 export function outdatedStore(
   versions: ReadonlyMap<string, number>,
@@ -71,7 +71,10 @@ export function outdatedStore(
   return older.length === 0 ? undefined : `it is out of date: ${older.join('; ')}`;
 }
 
-/** Merges sets of registers, such as the caches of several nodes, by taking the highest version of each register. */
+/**
+ * Merges sets of registers, such as the caches of several nodes, by taking the highest version of each
+ * register.
+ */
 export function mergeNewest(sets: readonly RegisterSet[]): RegisterSet {
   const newest = new Map<string, RegisterValue>();
   for (const [key, value] of sets.flatMap((set) => [...set]))
@@ -95,8 +98,9 @@ export type LogletReader = Pick<RestateCluster, 'copies' | 'digest'>;
 const DIGESTS_AT_A_TIME = 8;
 
 /**
- * Reads every log-server's copy of every loglet that can be found, including loglets that no register names. A server
- * that stops answering midway counts as unreachable altogether, because a partial answer would look like empty loglets.
+ * Reads every log-server's copy of every loglet that can be found, including loglets that no register names.
+ * A server that stops answering midway counts as unreachable altogether, because a partial answer would look
+ * like empty loglets.
  */
 export async function observeLoglets(
   cluster: LogletReader,
@@ -123,7 +127,8 @@ export async function observeLoglets(
 }
 
 /**
- * Lists the records above the known global tail. Which of them exist determines where a seal can have ended the loglet.
+ * Lists the records above the known global tail. Which of them exist determines where a seal can have ended
+ * the loglet.
  */
 async function observeRecords(cluster: LogletReader, stored: Map<string, StoredLoglet[]>): Promise<void> {
   const ranges = new Map<bigint, { readonly from: bigint; readonly to: bigint }>();
@@ -144,8 +149,8 @@ async function observeRecords(cluster: LogletReader, stored: Map<string, StoredL
 }
 
 /**
- * Lists all surviving records, because a hole anywhere stops a partition. A loglet that `toList` omits is assumed to
- * have no holes.
+ * Lists all surviving records, because a hole anywhere stops a partition. A loglet that `toList` omits is
+ * assumed to have no holes.
  */
 async function observeHeld(
   cluster: LogletReader,
@@ -177,7 +182,10 @@ async function forEachServer(
   );
 }
 
-/** Returns the nodes whose log-server answers for these loglets. A node may answer while its log-server does not. */
+/**
+ * Returns the nodes whose log-server answers for these loglets. A node may answer while its log-server does
+ * not.
+ */
 export async function findResponders(
   cluster: RestateCluster,
   nodes: readonly { readonly id: ServerId; readonly address: string }[],

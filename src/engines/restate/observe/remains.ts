@@ -148,8 +148,8 @@ function listOldLoglets({ registers }: BackedUp): bigint[] {
 }
 
 /**
- * Both clusters derive their loglet ids in the same way. A loglet is therefore old if the new cluster's chains do not
- * name it, or if its first record was written before the old cluster's newest backup.
+ * Both clusters derive their loglet ids in the same way. A loglet is therefore old if the new cluster's
+ * chains do not name it, or if its first record was written before the old cluster's newest backup.
  */
 async function mayHaveOldRecords(
   { deps: { cluster }, backedUp }: Search,

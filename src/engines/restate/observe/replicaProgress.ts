@@ -3,7 +3,10 @@ import { findStalledReplicas, type StalledReplica } from '../../../core/restate/
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from './observe.ts';
 
-/** A replica that has just been placed needs a few seconds to open its store, and nodes report their state about once a second. */
+/**
+ * A replica that has just been placed needs a few seconds to open its store, and nodes report their state
+ * about once a second.
+ */
 const PATIENCE_MS = 10_000;
 const SAMPLE_EVERY_MS = 250;
 

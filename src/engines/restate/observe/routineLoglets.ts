@@ -17,11 +17,14 @@ export interface RoutineEvidence {
 /**
  * Finds the same loglets as `observeLoglets` with far fewer requests, for routine checks:
  *
- *   - Every log-server is asked for the last loglet of every log, which also shows that the log-server responds.
+ *   - Every log-server is asked for the last loglet of every log, which also shows that the log-server
+ *     responds.
  *   - An earlier loglet is looked up only on its nodeset, because the answers of other nodes are never used.
- *   - One query has already listed the loglets that the log-servers have in memory, and these are not requested again.
+ *   - One query has already listed the loglets that the log-servers have in memory, and these are not
+ *     requested again.
  *
- * A recovery does not use this function. It asks every log-server itself, without relying on a node to relay the answers.
+ * A recovery does not use this function. It asks every log-server itself, without relying on a node to relay
+ * the answers.
  */
 export async function observeLogletsRoutinely(
   cluster: LogletReader,
@@ -75,8 +78,9 @@ function incarnationAt(nodes: readonly NodeEvidence[], address: string) {
 }
 
 /**
- * Returns the listed copies of the node at `address`. The list names nodes by id, so it is ignored if the addresses may
- * lead to several clusters. The generation must match too, because a node may have restarted with another disk.
+ * Returns the listed copies of the node at `address`. The list names nodes by id, so it is ignored if the
+ * addresses may lead to several clusters. The generation must match too, because a node may have restarted
+ * with another disk.
  */
 function listedCopies({ nodes, inMemory }: RoutineEvidence, address: string): ScatteredCopy[] {
   const own = incarnationAt(nodes, address);
@@ -89,8 +93,8 @@ function listedCopies({ nodes, inMemory }: RoutineEvidence, address: string): Sc
 }
 
 /**
- * The part of each log that every copy of the chains describes. A rebuild from any one copy takes these segments from
- * that copy, and evaluates each of them on its nodeset alone.
+ * The part of each log that every copy of the chains describes. A rebuild from any one copy takes these
+ * segments from that copy, and evaluates each of them on its nodeset alone.
  */
 class History {
   /** For each log, the index of the last loglet in the oldest copy of its chain. */
@@ -98,7 +102,8 @@ class History {
   readonly #nodesets = new Map<bigint, Set<number>>();
 
   constructor(sets: readonly FoundSet[]) {
-    // `assess` also predicts a rebuild without the store. If only the store has the chains, that rebuild needs every answer.
+    // `assess` also predicts a rebuild without the store. If only the store has the chains, that rebuild
+    // needs every answer.
     if (sets.every(({ source, chains }) => source === 'store' || chains === undefined)) return;
     const copies = [...new Set(sets.flatMap(({ chains }) => chains ?? []))];
     for (const logId of copies[0]?.logs.keys() ?? []) {

@@ -18,8 +18,9 @@ const METADATA = 'metadata.json';
 const metadataSchema = z.looseObject({ files: z.array(z.looseObject({ name: z.string() })) });
 
 /**
- * Checks that the newest snapshot of each partition has all its files and reaches the trim point of its log. Only names are listed;
- * the files are not read. `trimmed` maps each partition to its last trimmed LSN. Throws `PortError`.
+ * Checks that the newest snapshot of each partition has all its files and reaches the trim point of its log.
+ * Only names are listed; the files are not read. `trimmed` maps each partition to its last trimmed LSN.
+ * Throws `PortError`.
  */
 export async function findSnapshotDefects(
   repository: Repository,

@@ -12,7 +12,8 @@ import type { RestateContext, RestateDeps } from './observe.ts';
 export const TAIL_MS = 120_000;
 
 /**
- * If no leader extends the log within this time, we do. A leader that began while the store was down may have given up.
+ * If no leader extends the log within this time, we do. A leader that began while the store was down may have
+ * given up.
  */
 const LEADERS_TURN_MS = 15_000;
 
@@ -20,8 +21,8 @@ const LEADERS_TURN_MS = 15_000;
 const GOSSIP = { forMs: 10_000, everyMs: 250 };
 
 /**
- * Waits until the nodes know the leader of each of these partitions. Returns the partitions whose leader is still
- * unknown.
+ * Waits until the nodes know the leader of each of these partitions. Returns the partitions whose leader is
+ * still unknown.
  */
 export async function awaitHeard(
   { deps: { cluster }, clock }: RestateContext,
@@ -81,8 +82,8 @@ function describeOpen(
 }
 
 /**
- * Describes a log that was not found writable. `refusal` is the caller's wording for a log or partition that is known
- * not to work, and is used only if there is evidence for it.
+ * Describes a log that was not found writable. `refusal` is the caller's wording for a log or partition that
+ * is known not to work, and is used only if there is evidence for it.
  */
 export function describeUnconfirmed(
   { isUnknown, detail = 'no answer' }: Pick<LogTail, 'detail' | 'isUnknown'>,
@@ -98,8 +99,8 @@ async function extensionRefused({ cluster }: RestateDeps, logId: number): Promis
 }
 
 /**
- * A partition has the same id as its log. A partition without a leader is not called, because the call would wait for
- * one.
+ * A partition has the same id as its log. A partition without a leader is not called, because the call would
+ * wait for one.
  */
 async function askPartition({ cluster }: RestateDeps, partitionId: number): Promise<PartitionAnswer> {
   const replicas = await cluster.replicas();

@@ -47,9 +47,9 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   /**
-   * Provisions an empty store on one waiting node with the original nodes configuration, so the fingerprint and ids
-   * stay the same. After a crash at any point, the store holds only values that we wrote. A second run recognizes and
-   * skips them.
+   * Provisions an empty store on one waiting node with the original nodes configuration, so the fingerprint
+   * and ids stay the same. After a crash at any point, the store holds only values that we wrote. A second
+   * run recognizes and skips them.
    */
   override async fill(set: RegisterSet): Promise<void> {
     await this.#provision(set);
@@ -64,7 +64,9 @@ export class BuiltinStore extends NodeRegisters {
     return { health: !isReadable ? 'lost' : isWhole ? 'ok' : 'degraded', members: voting };
   }
 
-  /** Only the leader can remove a member. The other nodes refuse, so this tries each node until one accepts. */
+  /**
+   * Only the leader can remove a member. The other nodes refuse, so this tries each node until one accepts.
+   */
   async removeMember(nodeId: number): Promise<void> {
     let failure: unknown;
     for await (const address of answering(this.client, this.addresses())) {
@@ -85,8 +87,8 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   /**
-   * Retries a read during an election. After a restart or the loss of the leader, the store is unreadable but has lost
-   * nothing.
+   * Retries a read during an election. After a restart or the loss of the leader, the store is unreadable but
+   * has lost nothing.
    */
   async #pastElections<T>(read: () => Promise<T>): Promise<T> {
     const isRetryable = async (error: unknown) => {
@@ -97,7 +99,9 @@ export class BuiltinStore extends NodeRegisters {
     return await retry(systemClock, ELECTION, read, isRetryable);
   }
 
-  /** Members that all advertise addresses which their nodes configuration lacks can never reach each other. */
+  /**
+   * Members that all advertise addresses which their nodes configuration lacks can never reach each other.
+   */
   async #haveAllMoved(statuses: readonly Asked[]): Promise<boolean> {
     for (const { address } of statuses.filter(({ reply }) => reply !== undefined)) {
       const { answer } = await observeNode(this.client, address);
@@ -134,8 +138,8 @@ export class BuiltinStore extends NodeRegisters {
   }
 
   /**
-   * Prefers the oldest node of the cluster. Nodes are started with the addresses of older nodes, and a node that finds
-   * no other node at its addresses never joins.
+   * Prefers the oldest node of the cluster. Nodes are started with the addresses of older nodes, and a node
+   * that finds no other node at its addresses never joins.
    */
   async #provisionOneOf(nodes: RegisterValue, { nodes: listed }: NodesConfiguration): Promise<void> {
     const oldestFirst = [...listed].sort((a, b) => a.id - b.id).map(({ address }) => normalAddress(address));
@@ -162,9 +166,9 @@ function isElecting(asked: readonly Asked[]): boolean {
 }
 
 /**
- * Returns the members as the store itself lists them. An unreachable address counts only if it belongs to a member,
- * because the configuration may still name a node that was removed or has moved. If the store gives no list, every
- * address counts unless it replies that it is not a member.
+ * Returns the members as the store itself lists them. An unreachable address counts only if it belongs to a
+ * member, because the configuration may still name a node that was removed or has moved. If the store gives
+ * no list, every address counts unless it replies that it is not a member.
  */
 function listMembers(
   asked: readonly Asked[],

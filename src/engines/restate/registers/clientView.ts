@@ -10,7 +10,9 @@ import type { Dialer } from '../client/dialer.ts';
 import type { askTables } from '../client/sql.ts';
 import type { AdminStatus } from '../cluster.ts';
 
-/** A node under load, or a partition that is changing its leader, is retried before it counts as unresponsive. */
+/**
+ * A node under load, or a partition that is changing its leader, is retried before it counts as unresponsive.
+ */
 const RETRYING = { attempts: 3, everyMs: 1_000 };
 
 /** The information needed to call a partition. It is shared by all partitions. */
@@ -22,9 +24,9 @@ export interface ClientView {
 }
 
 /**
- * Tests whether a partition serves its clients, by asking it to kill an invocation that never existed. The leader
- * writes a record for the request and applies it before it replies "not found". The tables are not enough: a leader
- * whose own records are ignored is still listed as active, and still applies its log.
+ * Tests whether a partition serves its clients, by asking it to kill an invocation that never existed. The
+ * leader writes a record for the request and applies it before it replies "not found". The tables are not
+ * enough: a leader whose own records are ignored is still listed as active, and still applies its log.
  */
 export async function askAsClient(
   { dialer, partitions, admins }: ClientView,

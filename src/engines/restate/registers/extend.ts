@@ -13,9 +13,9 @@ import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.
 import { outdatedStore } from '../observe/observeLogs.ts';
 
 /**
- * Checks that the store will accept a write to the chains. Restate seals first and writes the chain second, so a log
- * stays down after the seal until a store accepts that write. A store that was emptied or restored from an old copy
- * accepts other writes, but not this one. Throws `PortError`.
+ * Checks that the store will accept a write to the chains. Restate seals first and writes the chain second,
+ * so a log stays down after the seal until a store accepts that write. A store that was emptied or restored
+ * from an old copy accepts other writes, but not this one. Throws `PortError`.
  */
 export async function assertTakesChains(cluster: RestateCluster): Promise<void> {
   const nodes = await cluster.observe();
@@ -26,8 +26,8 @@ export async function assertTakesChains(cluster: RestateCluster): Promise<void> 
 }
 
 /**
- * Adds a segment with the same parameters as the last one, on those of its nodes that accept records. A failed seal
- * takes a log down, so the store is proven writable first. Throws `PortError`.
+ * Adds a segment with the same parameters as the last one, on those of its nodes that accept records. A
+ * failed seal takes a log down, so the store is proven writable first. Throws `PortError`.
  */
 export async function extendLike(
   cluster: RestateCluster,
@@ -43,9 +43,9 @@ export async function extendLike(
 }
 
 /**
- * Completes a reconfiguration that began while the store was unavailable. The log is sealed, but its chain either does
- * not record the seal or records it as non-permanent, as Restate does when it moves a log. A permanent seal is left
- * alone. Throws `PortError`.
+ * Completes a reconfiguration that began while the store was unavailable. The log is sealed, but its chain
+ * either does not record the seal or records it as non-permanent, as Restate does when it moves a log. A
+ * permanent seal is left alone. Throws `PortError`.
  */
 export async function extendHalfSealed(cluster: RestateCluster, logId: number): Promise<void> {
   const [chains, nodes, observed] = await Promise.all([
@@ -67,9 +67,9 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
 const TRIES = 5;
 
 /**
- * Adds the requested segment after the segment with this index. Restate also extends a sealed log by itself, and may
- * win the race. Its segment is accepted if it has the requested nodeset and replication; otherwise the log is sealed
- * and extended again. Throws `PortError`.
+ * Adds the requested segment after the segment with this index. Restate also extends a sealed log by itself,
+ * and may win the race. Its segment is accepted if it has the requested nodeset and replication; otherwise
+ * the log is sealed and extended again. Throws `PortError`.
  */
 export async function extendBehind(
   cluster: RestateCluster,

@@ -27,8 +27,9 @@ export const SERVER = 'metadata_server_svc.MetadataServerSvc';
 const FIXED = [NODES, CHAINS, PARTITIONS, SCHEMA, RULES] as const;
 
 /**
- * Reads and writes registers through the nodes, whichever store they use. A node that has joined forwards requests to
- * the store. Before it has joined, a node that holds a part of the built-in store answers them itself.
+ * Reads and writes registers through the nodes, whichever store they use. A node that has joined forwards
+ * requests to the store. Before it has joined, a node that holds a part of the built-in store answers them
+ * itself.
  */
 export class NodeRegisters implements RegisterStore {
   readonly description;
@@ -64,8 +65,8 @@ export class NodeRegisters implements RegisterStore {
   }
 
   /**
-   * The store cannot be listed, so the names of the epoch registers come from the partition table. A partly filled
-   * store has epochs but no table; they are then probed in order.
+   * The store cannot be listed, so the names of the epoch registers come from the partition table. A partly
+   * filled store has epochs but no table; they are then probed in order.
    */
   async #names(): Promise<string[]> {
     const names: string[] = [...FIXED];
@@ -98,9 +99,9 @@ export class NodeRegisters implements RegisterStore {
   }
 
   /**
-   * Writes the epochs first, before any node learns of the partitions. Otherwise that node would create new epochs, and
-   * the mismatch would crash other nodes. Writes the nodes configuration last, so that a node that waits for it finds
-   * all other registers.
+   * Writes the epochs first, before any node learns of the partitions. Otherwise that node would create new
+   * epochs, and the mismatch would crash other nodes. Writes the nodes configuration last, so that a node
+   * that waits for it finds all other registers.
    */
   async fill(set: RegisterSet): Promise<void> {
     for (const [key, value] of inFillOrder(set)) {
@@ -108,7 +109,9 @@ export class NodeRegisters implements RegisterStore {
       if (written.outcome === 'installed' || sameRegister(written.current, value)) continue;
       throw new PortError('conflict', {
         subject: `restate fill ${key}`,
-        message: `the store already holds a different value, at version ${written.current?.version ?? 'none'}. It was not changed`,
+        message:
+          `the store already holds a different value, at version ${written.current?.version ?? 'none'}. ` +
+          'It was not changed',
       });
     }
   }

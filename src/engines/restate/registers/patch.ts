@@ -40,7 +40,10 @@ export async function holdLogs(cluster: RestateContext, logIds: readonly number[
   });
 }
 
-/** A partition whose election is frozen would never get a leader, so a recovery lifts the freeze and puts it back at the end. */
+/**
+ * A partition whose election is frozen would never get a leader, so a recovery lifts the freeze and puts it
+ * back at the end.
+ */
 export async function freezeElections(
   cluster: RestateContext,
   frozen: readonly { readonly partitionId: number; readonly reason: string }[],

@@ -54,8 +54,8 @@ export async function* listCandidates(
   const earlier = all.filter(({ from }) => from <= wanted);
   // A base may only seem to be later, because its writer's clock was ahead. Its records then decide.
   const unconfirmed = all.filter((one) => 'times' in one && one.times.isUnconfirmed && one.history);
-  // Idle partitions keep their snapshots, which also looks like a clock that was ahead. So a base comes last in its
-  // history if it is early enough only by its corrected time.
+  // Idle partitions keep their snapshots, which also looks like a clock that was ahead. So a base comes last
+  // in its history if it is early enough only by its corrected time.
   const isDoubted = (one: Candidate): number => Number('times' in one && one.times.at > wanted);
   const ordered = earlier.toReversed().sort((a, b) => b.rank - a.rank || isDoubted(a) - isDoubted(b));
   yield* earlier.length > 0 ? ordered : unconfirmed.slice(0, 1);
@@ -80,8 +80,8 @@ const NODE_SKEW_MS = 100;
 const ROLLBACK_MS = 5_000;
 
 /**
- * Returns the first moment that a base of the first format can restore, according to its last records. Its own time may
- * be from a wrong clock. Returns `undefined` if there is no such record to read.
+ * Returns the first moment that a base of the first format can restore, according to its last records. Its
+ * own time may be from a wrong clock. Returns `undefined` if there is no such record to read.
  */
 export async function findMomentByRecords(source: Source, stated: number): Promise<number | undefined> {
   const records = await TaskPool.each(source.base.logs, PARALLEL_READS, (log) => readLast(source, log));
@@ -98,8 +98,8 @@ export function hasLaterDeployment(base: Base, moment: number): boolean {
 }
 
 /**
- * Whether the archive has the records of a restore point. A point is matched with a history by its time, and the cluster
- * may have been rolled back after the point while no follower ran.
+ * Whether the archive has the records of a restore point. A point is matched with a history by its time, and
+ * the cluster may have been rolled back after the point while no follower ran.
  */
 export async function isContinued(source: Source, moment: number): Promise<boolean> {
   const matches = await TaskPool.each(source.base.logs, PARALLEL_READS, async (log) => {

@@ -4,11 +4,13 @@ import { SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { decodeValue, encodeFlexbuffers, type Fields, listOf, recordIn } from '../format/flexbuffers.ts';
 
 /**
- * Builds the deployments and subscriptions of a copy. The register is built from the mapped entries alone, so an entry or
- * a field that this tool does not know can never lead the copy to a system of the original.
+ * Builds the deployments and subscriptions of a copy. The register is built from the mapped entries alone, so
+ * an entry or a field that this tool does not know can never lead the copy to a system of the original.
  */
 
-/** A deployment or a Kafka cluster of the original. The copy has it only if it is mapped `to` another address. */
+/**
+ * A deployment or a Kafka cluster of the original. The copy has it only if it is mapped `to` another address.
+ */
 export interface Mapped {
   readonly id: string;
   /** Absent for a Kafka cluster that is defined in the nodes' configuration. */
@@ -93,7 +95,10 @@ function requireDeployment(schema: Fields, id: string): Fields {
   });
 }
 
-/** Headers, tokens and roles are dropped: they are the original's credentials, and a gateway may route by them. */
+/**
+ * Headers, tokens and roles are dropped: they are the original's credentials, and a gateway may route by
+ * them.
+ */
 function mapDeployment(deployment: Fields, to: string): Fields {
   const { Http: http, Lambda: lambda } = recordIn(deployment.ty);
   const { protocol_type = null, http_version = null } = recordIn(http);
@@ -105,14 +110,17 @@ function mapDeployment(deployment: Fields, to: string): Fields {
   return { ...deployment, ty, delivery_options: { additional_headers: {} } };
 }
 
-/** A cluster of the same name in the nodes' configuration would take precedence, and may be that of the original. */
+/**
+ * A cluster of the same name in the nodes' configuration would take precedence, and may be that of the
+ * original.
+ */
 function nameCopy(kafkaCluster: string): string {
   return `${kafkaCluster}-copy`;
 }
 
 /**
- * The subscription gets a new consumer group. The partitions remember the offsets that each group has delivered, and would
- * drop the other broker's events as duplicates.
+ * The subscription gets a new consumer group. The partitions remember the offsets that each group has
+ * delivered, and would drop the other broker's events as duplicates.
  */
 function mapSubscription(subscription: Fields, plannedAt: number): Fields {
   const { id = null, sink = null, source, metadata } = subscription;

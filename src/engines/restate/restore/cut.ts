@@ -26,7 +26,10 @@ import {
 /** A cut, for which every object that was read is intact. */
 export interface Restorable extends Cuts {
   readonly source: Source;
-  /** Set if the cut is complete only if no record was committed after this time. Nothing in the repository shows that. */
+  /**
+   * Set if the cut is complete only if no record was committed after this time. Nothing in the repository
+   * shows that.
+   */
   readonly assumesIdleFrom?: number;
   /**
    * Set if the base's deployments or rules belong to the cut only if the base is older than its writer
@@ -65,13 +68,18 @@ export async function checkPoint(
   return { source, cut: cutAtBarrier(source, source.base.at), bytes: await checkBase(source, deps) };
 }
 
-/** The registers of a restore point did not change while the logs were paused, so they are those of its cut. */
+/**
+ * The registers of a restore point did not change while the logs were paused, so they are those of its cut.
+ */
 function cutAtBarrier({ base }: Source, at: number): Cut {
   const ends = new Map(base.logs.map(({ logId, end }) => [logId, end]));
   return { at, ends, proof: 'barrier', inForce: new ServiceLedger(listRegisters(base)).findInForce(ends) };
 }
 
-/** Finds the latest moment at or before `wanted` that can be restored. It tries older bases if the newest is damaged. */
+/**
+ * Finds the latest moment at or before `wanted` that can be restored. It tries older bases if the newest is
+ * damaged.
+ */
 export async function findRestorable(deps: SearchDeps, fingerprint: bigint, wanted: number): Promise<Search> {
   const { repository } = deps.backups;
   const [bases, archive] = [new Bases(repository, fingerprint), new RecordArchive(repository, fingerprint)];
@@ -116,7 +124,10 @@ interface Searching extends SearchDeps {
   readonly damage: Damage[];
 }
 
-/** Returns `undefined` if the base is not meant for the wanted moment. Throws if even its own moment is unreadable. */
+/**
+ * Returns `undefined` if the base is not meant for the wanted moment. Throws if even its own moment is
+ * unreadable.
+ */
 async function tryCandidate(
   searching: Searching,
   { base, times, history, until }: Exclude<Candidate, { damage: Damage }>,
@@ -133,7 +144,8 @@ async function tryCandidate(
   }
   if (isPoint(source) && !(await isContinued(source, earliest))) source = { bases, base };
   await checkBase(source, searching);
-  // The summary assumes that every listed batch is intact, so the history may end earlier now that all were read.
+  // The summary assumes that every listed batch is intact, so the history may end earlier now that all were
+  // read.
   const read = source.archive?.history;
   const isShorter = read !== undefined && (read.completeUntil ?? 0) < (history?.completeUntil ?? 0);
   const end = isShorter ? Math.min(until, findHistoryEnd(read, [times])) : until;

@@ -12,23 +12,34 @@ import { cachedNodes } from '../observe/identity.ts';
 import type { RestateContext, RestateDeps } from '../observe/observe.ts';
 import { listUnlisted, readUnlisted } from './unlisted.ts';
 
-/** Looks for signs that the cluster which a restore replaces still runs. Both would call the same deployments. */
+/**
+ * Looks for signs that the cluster which a restore replaces still runs. Both would call the same deployments.
+ */
 
 /** For each cluster with a follower, a text that changes with every write to its archive. */
 export type ArchiveMarks = Readonly<Record<string, string>>;
 
 export interface Search {
-  /** The restored cluster and the configured one. The search includes every cluster that restores connect with them. */
+  /**
+   * The restored cluster and the configured one. The search includes every cluster that restores connect with
+   * them.
+   */
   readonly fingerprints: readonly bigint[];
   /** The addresses that the restored base lists. */
   readonly addresses: readonly string[];
-  /** The addresses of the new nodes. A cluster that they have joined was created by a restore, and has no partitions yet. */
+  /**
+   * The addresses of the new nodes. A cluster that they have joined was created by a restore, and has no
+   * partitions yet.
+   */
   readonly targets: readonly string[];
   /** The marks of an earlier search. An archive that has not changed since then is not watched again. */
   readonly since?: ArchiveMarks | undefined;
 }
 
-/** A follower of idle logs writes every five seconds. Counting the polls keeps the result independent of all clocks. */
+/**
+ * A follower of idle logs writes every five seconds. Counting the polls keeps the result independent of all
+ * clocks.
+ */
 const WATCH = { polls: 8, everyMs: 1_000 };
 
 export async function findClusterSigns(
@@ -85,7 +96,9 @@ async function findAddresses(
   return partitionSnapshots && (await readUnlisted(partitionSnapshots, fingerprint));
 }
 
-/** An outdated configuration names a cluster that was replaced, so origins are followed in both directions. */
+/**
+ * An outdated configuration names a cluster that was replaced, so origins are followed in both directions.
+ */
 async function listRelated(
   { partitionSnapshots }: RestateDeps,
   backups: SetBackups,
@@ -109,8 +122,8 @@ async function listRelated(
 }
 
 /**
- * Returns `undefined` if the archive has no follower. One write may still be under way when a cluster dies, so the archive
- * has to change twice.
+ * Returns `undefined` if the archive has no follower. One write may still be under way when a cluster dies,
+ * so the archive has to change twice.
  */
 async function watchArchive(
   { clock }: RestateContext,

@@ -35,8 +35,8 @@ export async function refillLoglet(
           (error) => isPortError(error) && error.isTransient,
         );
       } catch (error) {
-        // A conflict means that an interrupted run has already sealed the loglet on this node. A run seals only after
-        // storing everything.
+        // A conflict means that an interrupted run has already sealed the loglet on this node. A run seals
+        // only after storing everything.
         if (!isPortError(error, 'conflict')) throw error;
         open.delete(address);
       }

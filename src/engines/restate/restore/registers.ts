@@ -37,8 +37,8 @@ async function readNodes({ deps }: RestateContext): Promise<NodesConfiguration> 
 }
 
 /**
- * Provisions a cluster without partitions, gives it the old features and deployments, and returns its new fingerprint.
- * The features decide which partition owns an idempotency key.
+ * Provisions a cluster without partitions, gives it the old features and deployments, and returns its new
+ * fingerprint. The features decide which partition owns an idempotency key.
  */
 export async function provisionEmpty(
   context: RestateContext,
@@ -59,7 +59,8 @@ export async function provisionEmpty(
         'Something else has provisioned the new nodes, with partitions of their own. No data was restored.',
       hint: `${PROVISIONING_ADVICE} Then start the nodes with empty data directories, and plan again.`,
     });
-  // A node fetches the deployments when it joins, and only every ten seconds after that, so they are written first.
+  // A node fetches the deployments when it joins, and only every ten seconds after that, so they are written
+  // first.
   await writeServices(context, old, plannedAt);
   const { features, fingerprint } = await retry(clock, RETRYING, () => readNodes(context));
   const wanted = old.nodes?.features ?? features;
@@ -77,7 +78,8 @@ export async function writeServices(
   for (const key of [SCHEMA, RULES]) {
     const value = old.registers.get(key);
     if (value === undefined) continue;
-    // A partition may have seen a later version than the backup has, and would ignore new deployments up to that version.
+    // A partition may have seen a later version than the backup has, and would ignore new deployments up to
+    // that version.
     const version = versionAbove(value.version, guessedVersion(plannedAt));
     const lifted = registerValue({ key, version, content: { kind: 'lifted', value }, from: old.name });
     await raise(context, key, key === SCHEMA ? lifted : value);
@@ -122,7 +124,9 @@ export async function awaitMembers(
   const missing = addresses.filter((address) => !members.some(({ dialled }) => dialled === address));
   if (missing.length === 0) return members;
   throw new DrError('E_UNREACHABLE', {
-    message: `The nodes at ${missing.join(', ')} did not join the new cluster. It has no partitions and no data yet.`,
+    message:
+      `The nodes at ${missing.join(', ')} did not join the new cluster. ` +
+      'It has no partitions and no data yet.',
     hint: 'Check their output and their `metadata-client.addresses`, then resume the run.',
   });
 }
@@ -133,7 +137,9 @@ export interface Layout {
   readonly addresses: readonly string[];
 }
 
-/** Writes the epochs and the chains. No partition starts before `writePartitions`, so the logs stay unchanged. */
+/**
+ * Writes the epochs and the chains. No partition starts before `writePartitions`, so the logs stay unchanged.
+ */
 export async function writeChains(context: RestateContext, layout: Layout, freeze?: string): Promise<void> {
   const { old, placement } = layout;
   for (const epoch of placement.epochs) {
@@ -177,9 +183,9 @@ export async function writePartitions(context: RestateContext, layout: Layout): 
 }
 
 /**
- * Waits until every node has these registers. Nodes poll the store only every ten seconds, so this speeds them up by
- * asking the controller to replace the placeholder replication. The controller's cached register is outdated, so the
- * controller reloads it, finds nothing to change, and tells the other nodes.
+ * Waits until every node has these registers. Nodes poll the store only every ten seconds, so this speeds
+ * them up by asking the controller to replace the placeholder replication. The controller's cached register
+ * is outdated, so the controller reloads it, finds nothing to change, and tells the other nodes.
  */
 async function announce(context: RestateContext, layout: Layout, keys: readonly string[]): Promise<void> {
   const { cluster } = context.deps;

@@ -10,8 +10,8 @@ interface Deps {
 }
 
 /**
- * Replaces a relative time with an absolute one, and returns any other text unchanged. It counts back from the median
- * of the nodes' clocks, because the clock of this machine must not influence a restore.
+ * Replaces a relative time with an absolute one, and returns any other text unchanged. It counts back from
+ * the median of the nodes' clocks, because the clock of this machine must not influence a restore.
  */
 export async function toAbsoluteTime({ cluster, clock, reporter }: Deps, text: string): Promise<string> {
   const moment = parseMoment(text);
@@ -26,7 +26,9 @@ export async function toAbsoluteTime({ cluster, clock, reporter }: Deps, text: s
   if (now === undefined)
     throw refusal('E_USAGE', {
       message: `"${text}" is counted from the clocks of the nodes, but no node reports its time.`,
-      hint: `Start a node, or give an absolute time. By the clock of this machine, it would be ${countFrom(clock.now())}.`,
+      hint:
+        'Start a node, or give an absolute time. ' +
+        `By the clock of this machine, it would be ${countFrom(clock.now())}.`,
     });
   reporter.note(`By the clocks of the nodes, "${text}" is ${countFrom(now)}.`);
   return countFrom(now);

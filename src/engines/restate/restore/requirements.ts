@@ -3,7 +3,10 @@ import type { FoundSet } from '../../../core/restate/sets.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { COMPRESSED_BILROST } from '../format/services.ts';
 
-/** Every base holds the nodes configuration, in which Restate records the features and the version of each node. */
+/**
+ * Every base holds the nodes configuration, in which Restate records the features and the version of each
+ * node.
+ */
 export function readRequirements({ nodes, registers }: FoundSet): Requirements {
   return {
     versions: [...new Set(nodes?.nodes.flatMap(({ version }) => version ?? []))].sort(),
@@ -12,7 +15,10 @@ export function readRequirements({ nodes, registers }: FoundSet): Requirements {
   };
 }
 
-/** Derives a node's capabilities from the enumerations of its gRPC API, which it serves even before it is provisioned. */
+/**
+ * Derives a node's capabilities from the enumerations of its gRPC API, which it serves even before it is
+ * provisioned.
+ */
 export async function readCapabilities(
   listEnum: (name: string) => Promise<readonly string[]>,
 ): Promise<Capabilities> {

@@ -40,8 +40,8 @@ export interface ScanRequest {
 }
 
 /**
- * How many records before a snapshot are also read. An idle partition's last message is just before its snapshot, and
- * shows which sequence numbers had been delivered.
+ * How many records before a snapshot are also read. An idle partition's last message is just before its
+ * snapshot, and shows which sequence numbers had been delivered.
  */
 const LOOK_BACK = 1_000n;
 /** A leader logs a new deployment within this many records of the first invocation that uses it. */
@@ -80,7 +80,10 @@ export class Scan {
     return (await this.#findLongestCut()) ?? (await this.#judge());
   }
 
-  /** With it, `latest` is decided by positions, and does not depend on the time up to which the archive is complete. */
+  /**
+   * With it, `latest` is decided by positions, and does not depend on the time up to which the archive is
+   * complete.
+   */
   async #findLongestCut(): Promise<Cuts | undefined> {
     if (this.#request.reach !== 'archive') return undefined;
     const ends = this.#messages.findProvenCut(this.#readTo)?.ends;
@@ -113,7 +116,10 @@ export class Scan {
     return { cut, proven: { at: provenAt, ends: proven.ends, proof: 'messages', inForce: provenInForce } };
   }
 
-  /** Checks that every deployment to which the cut pins an invocation is present, or was removed before the cut. */
+  /**
+   * Checks that every deployment to which the cut pins an invocation is present, or was removed before the
+   * cut.
+   */
   async #findInForce(ends: Cut['ends']): Promise<InForce> {
     for (;;) {
       const pin = this.#services.findUnexplainedPin(ends);
@@ -125,7 +131,8 @@ export class Scan {
   async #explain(pin: Pin): Promise<void> {
     const { bases, base } = this.#source;
     const log = base.logs.find(({ logId }) => logId === pin.logId);
-    // The base's registers were read after `settled`, so they lack an earlier deployment only if it had been removed.
+    // The base's registers were read after `settled`, so they lack an earlier deployment only if it had been
+    // removed.
     if (log === undefined || pin.lsn < log.settled) return this.#services.explain(pin);
     this.readableUntil = pin.createdAt - 1;
     const end = largest(log.end, smallest(this.#archivedTo(log), pin.lsn + LOOK_AHEAD));
@@ -135,7 +142,9 @@ export class Scan {
         if (key === SCHEMA && value !== undefined) return this.#services.explain(pin, { lsn, value });
       }
     throw new DrError('E_BAD_DATA', {
-      message: `Record ${pin.lsn} of log ${pin.logId} pins an invocation to the deployment ${pin.deployment}, which the repository does not have.`,
+      message:
+        `Record ${pin.lsn} of log ${pin.logId} pins an invocation to the deployment ${pin.deployment}, ` +
+        'which the repository does not have.',
       context: { key: bases.refOf(base).key },
     });
   }
@@ -180,8 +189,8 @@ export class Scan {
   }
 
   /**
-   * Reads the records just before a log's snapshot. They only make more cuts provable, so it does not matter if they
-   * are gone.
+   * Reads the records just before a log's snapshot. They only make more cuts provable, so it does not matter
+   * if they are gone.
    */
   async #lookBack({ logId, from }: BaseLog): Promise<void> {
     const { archive } = this.#source;

@@ -8,7 +8,9 @@ export interface InForce {
   /** The records with the registers that are later than those of the base. */
   readonly records: readonly RecordRef[];
   readonly services: Services;
-  /** Whether records in the cut show that these versions were in force. Otherwise only the base's time does. */
+  /**
+   * Whether records in the cut show that these versions were in force. Otherwise only the base's time does.
+   */
   readonly isLogged: boolean;
 }
 
@@ -26,8 +28,9 @@ interface Change extends RecordRef {
 type Ends = ReadonlyMap<number, bigint>;
 
 /**
- * Finds the deployments and rules of a cut from the records before it. The highest version that any partition has logged
- * is in force, unless the base has a higher one. No clock is involved. Feed the ledger each log in order.
+ * Finds the deployments and rules of a cut from the records before it. The highest version that any partition
+ * has logged is in force, unless the base has a higher one. No clock is involved. Feed the ledger each log in
+ * order.
  */
 export class ServiceLedger {
   readonly #base: RegisterSet;
@@ -58,8 +61,8 @@ export class ServiceLedger {
   }
 
   /**
-   * Finds a pin to a deployment that no version up to the cut contains. A leader can start an invocation on a new
-   * deployment just before it logs that deployment. Resolve it with `explain`.
+   * Finds a pin to a deployment that no version up to the cut contains. A leader can start an invocation on a
+   * new deployment just before it logs that deployment. Resolve it with `explain`.
    */
   findUnexplainedPin(ends: Ends): Pin | undefined {
     const schemas = [
@@ -74,7 +77,10 @@ export class ServiceLedger {
     return [...this.#firstPins.values()].find((pin) => isBefore(pin, ends) && !known.has(pin.deployment));
   }
 
-  /** `next` is the first version that the pin's log has after it. If that lacks the deployment, it had been removed. */
+  /**
+   * `next` is the first version that the pin's log has after it. If that lacks the deployment, it had been
+   * removed.
+   */
   explain(pin: Pin, next?: { readonly lsn: bigint; readonly value: RegisterValue }): void {
     if (next === undefined || !listDeployments(next.value)?.some(({ id }) => id === pin.deployment)) {
       this.#removed.add(pin.deployment);

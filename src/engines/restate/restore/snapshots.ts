@@ -8,7 +8,10 @@ import { withProgress } from '../../../system/progress.ts';
 import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
 import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from './source.ts';
 
-/** Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their partitions. */
+/**
+ * Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their
+ * partitions.
+ */
 
 export interface Staging {
   readonly source: Source;
@@ -19,9 +22,9 @@ export interface Staging {
 const FILES_AT_A_TIME = 4;
 
 /**
- * Gives the copy of a snapshot its own id and directory. The new cluster eventually prunes the copy, and would
- * otherwise delete a snapshot of the old cluster. The id depends only on the run and the log, so a resumed run finds
- * its own files.
+ * Gives the copy of a snapshot its own id and directory. The new cluster eventually prunes the copy, and
+ * would otherwise delete a snapshot of the old cluster. The id depends only on the run and the log, so a
+ * resumed run finds its own files.
  */
 function nameCopy(runId: string, { logId }: BaseLog, { lsn }: BaseSnapshot): PartitionSnapshot {
   const id = formatSnapshotId(BigInt(`0x${sha256(Buffer.from(`${runId} ${logId}`)).slice(0, 32)}`));
@@ -34,15 +37,18 @@ export class SnapshotDamage extends DrError {
     super('E_PLAN_OUT_OF_DATE', {
       message,
       effect: new NoChange('The nodes were not changed.'),
-      hint: 'Plan again. The new plan uses an older base, or names the latest moment that can still be restored.',
+      hint:
+        'Plan again. The new plan uses an older base, ' +
+        'or names the latest moment that can still be restored.',
       context: { objects: [key] },
     });
   }
 }
 
 /**
- * Copies the data files, and verifies every chunk on the way. Restate does not see the files until `publishSnapshots` has
- * run. If a chunk is missing or damaged, this deletes the copies and throws `SnapshotDamage`.
+ * Copies the data files, and verifies every chunk on the way. Restate does not see the files until
+ * `publishSnapshots` has run. If a chunk is missing or damaged, this deletes the copies and throws
+ * `SnapshotDamage`.
  */
 export async function stageSnapshots(
   { source, destination, runId }: Staging,
@@ -96,8 +102,8 @@ async function copyFile(
 }
 
 /**
- * Makes the staged snapshots the newest ones of the new cluster. The previous `latest.json` of each partition is saved
- * next to it. No snapshot of the old cluster is changed, and the new cluster never prunes one.
+ * Makes the staged snapshots the newest ones of the new cluster. The previous `latest.json` of each partition
+ * is saved next to it. No snapshot of the old cluster is changed, and the new cluster never prunes one.
  */
 export async function publishSnapshots(
   { source, destination, runId }: Staging,

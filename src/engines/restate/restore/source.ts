@@ -92,7 +92,10 @@ export function countSnapshotBytes(base: Pick<Base, 'logs'>): number {
 
 const CHUNKS_AT_A_TIME = 4;
 
-/** Reads every chunk of a base, and returns the number of bytes. Throws `E_BAD_DATA` at a missing or damaged one. */
+/**
+ * Reads every chunk of a base, and returns the number of bytes. Throws `E_BAD_DATA` at a missing or damaged
+ * one.
+ */
 export function checkChunks({ bases, base }: Source, progress: Progress): Promise<number> {
   const work = { title: 'checking the snapshots', total: countSnapshotBytes(base), unit: 'bytes' } as const;
   return withProgress(progress, work, async (advance) => {
@@ -106,8 +109,8 @@ export function checkChunks({ bases, base }: Source, progress: Progress): Promis
 }
 
 /**
- * Like `checkChunks`, but only lists the chunks of the snapshots. The caller must verify their content while it copies
- * them, and before it changes a cluster.
+ * Like `checkChunks`, but only lists the chunks of the snapshots. The caller must verify their content while
+ * it copies them, and before it changes a cluster.
  */
 export async function checkAllButSnapshots({ bases, base }: Source): Promise<number> {
   const [missing] = await bases.findMissingChunks(base);
@@ -134,7 +137,9 @@ export async function readRegistersAt(source: Source, records: readonly RecordRe
     const register = record && decodeRecord(record.body)?.register;
     if (register === undefined)
       throw new DrError('E_BAD_DATA', {
-        message: `Record ${lsn} of log ${logId} does not contain the deployments or the rules that the plan expects.`,
+        message:
+          `Record ${lsn} of log ${logId} does not contain the deployments or the ` +
+          'rules that the plan expects.',
         hint: 'Plan again.',
         context: { key: bases.refOf(base).key },
       });

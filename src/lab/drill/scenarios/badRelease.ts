@@ -6,7 +6,10 @@ import { onCluster } from './restate.ts';
 const COUNTERS = Array.from({ length: 20 }, (_, index) => `r${index}`);
 const START = 3;
 const DAMAGED = COUNTERS.slice(0, 8);
-/** These get one more addition after the fix. The first two were damaged, so restoring them would lose that addition. */
+/**
+ * These get one more addition after the fix. The first two were damaged, so restoring them would lose that
+ * addition.
+ */
 const USED_AGAIN = COUNTERS.slice(6, 12);
 const POINT = 'before-release';
 
@@ -15,7 +18,8 @@ export const restateBadRelease: RestateScenario = {
   name: 'restate-bad-release',
   title: 'Restate: a bad release has damaged some objects',
   about:
-    'A release resets some counters, and is then replaced. The damaged counters are put back while payments continue, except for those that were used again.',
+    'A release resets some counters, and is then replaced. ' +
+    'The damaged counters are put back while payments continue, except for those that were used again.',
   playbook: 'restate-bad-release',
   prepare: async (scene, { runner }) => {
     for (let round = 0; round < START; round += 1) await addTo(scene, COUNTERS);

@@ -44,7 +44,8 @@ export const lostMetaStoreBackup: Scenario = {
   name: 'lost-metastore-backup',
   title: 'The MetaStore is lost, and two LogServers with it, but backups exist',
   about:
-    'Every chain version is backed up before its loglet accepts entries. The MetaStore and two of the three members of the last loglet are lost.',
+    'Every chain version is backed up before its loglet accepts entries. ' +
+    'The MetaStore and two of the three members of the last loglet are lost.',
   playbook: 'metastore-lost-backup',
   cluster: { ...USUAL_CLUSTER, minNodesetSize: 2, repository: 'required' },
   disaster: async (scene) => {
@@ -59,7 +60,8 @@ export const staleMetaStore: Scenario = {
   name: 'stale-metastore',
   title: 'The MetaStore was restored from an outdated backup',
   about:
-    'The restored MetaStore lacks the newest loglets. They are recovered from the LogServers, so no entries are hidden.',
+    'The restored MetaStore lacks the newest loglets. ' +
+    'They are recovered from the LogServers, so no entries are hidden.',
   playbook: 'metastore-stale',
   cluster: { ...USUAL_CLUSTER, metaStores: ['file'] },
   prepare: async (scene) => {
@@ -81,7 +83,8 @@ export const testRestore: Scenario = {
   name: 'test-restore',
   title: 'Planned: the monthly test restore',
   about:
-    'Nothing is wrong. The newest snapshots are restored into a temporary MetaStore while the cluster is under load.',
+    'Nothing is wrong. ' +
+    'The newest snapshots are restored into a temporary MetaStore while the cluster is under load.',
   playbook: 'test-restore',
   cluster: BACKED_UP,
   disaster: async () => 'none: a month has passed',
@@ -94,7 +97,8 @@ export const lostRepository: Scenario = {
   name: 'lost-repository',
   title: 'The backup repository is gone, and comes back',
   about:
-    'The repository is unmounted while clients append. Appends continue. The repository is then mounted again and brought up to date.',
+    'The repository is unmounted while clients append. Appends continue. ' +
+    'The repository is then mounted again and brought up to date.',
   playbook: 'repository-lost',
   cluster: BACKED_UP,
   disaster: async (scene) => {
@@ -111,7 +115,8 @@ export const lostCluster: Scenario = {
   name: 'lost-cluster',
   title: 'Everything is gone but the repository',
   about:
-    'All servers and the MetaStore are lost, with their disks. All logs are restored into a new, empty cluster from the newest restore point.',
+    'All servers and the MetaStore are lost, with their disks. ' +
+    'All logs are restored into a new, empty cluster from the newest restore point.',
   playbook: 'cluster-lost',
   cluster: { ...USUAL_CLUSTER, repository: 'best-effort' },
   isReplaced: true,
@@ -128,16 +133,17 @@ export const lostCluster: Scenario = {
 };
 
 /**
- * Forks the log. Each control plane reconfigures while it can reach only its own servers, so its close records never
- * reach the other side's servers. Both succeed because, under the policy `all`, a single member is a seal quorum.
+ * Forks the log. Each control plane reconfigures while it can reach only its own servers, so its close
+ * records never reach the other side's servers. Both succeed because, under the policy `all`, a single member
+ * is a seal quorum.
  */
 async function divide(scene: Scene): Promise<string> {
   const { access, app, logId } = scene;
   const { sandbox, connection } = access;
   const last = await lastMembers(scene);
   const spare = serverIds(scene).find((id) => !last.includes(id));
-  // The side to discard (`wrong`) gets one spare server and one member of the last loglet. The other side cannot reach
-  // that member.
+  // The side to discard (`wrong`) gets one spare server and one member of the last loglet. The other side
+  // cannot reach that member.
   const wrong = [...last.slice(-1), ...(spare === undefined ? [] : [spare])];
   const right = serverIds(scene).filter((id) => !wrong.includes(id));
   await pauseMembers(sandbox, wrong, app.clock);
@@ -156,7 +162,8 @@ export const splitBrain: Scenario = {
   name: 'split-brain',
   title: 'Two control planes have extended one log',
   about:
-    'A copy of the MetaStore was started during a network partition, and both reconfigured the log. The operator chooses one side, and the other is exported to a file.',
+    'A copy of the MetaStore was started during a network partition, and both reconfigured the log. ' +
+    'The operator chooses one side, and the other is exported to a file.',
   playbook: 'split-brain',
   cluster: { ...USUAL_CLUSTER, servers: 7, minNodesetSize: 2, metaStores: ['file'] },
   clients: 'only wait',

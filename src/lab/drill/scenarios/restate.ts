@@ -10,12 +10,15 @@ import type { RestateScenario, RestateScene } from '../scenario.ts';
 import { PROVEN } from '../truth.ts';
 
 /**
- * Restarted log-servers no longer report the sealed tail that they were told. A segment therefore ends after the last
- * record that may have been acknowledged, and the verdict is `unproven`.
+ * Restarted log-servers no longer report the sealed tail that they were told. A segment therefore ends after
+ * the last record that may have been acknowledged, and the verdict is `unproven`.
  */
 const UNTOLD = { verdict: 'unproven', loss: 'none' } as const;
 
-/** The usual setting of a Restate drill: one kind of metadata store, and calls that continue during the disaster. */
+/**
+ * The usual setting of a Restate drill: one kind of metadata store, and calls that continue during the
+ * disaster.
+ */
 export function onCluster(store: 'builtin' | 'etcd', backup: RestateScenario['cluster']['backup']) {
   return { engine: 'restate', cluster: { metaStores: [store], backup }, callers: 'call on' } as const;
 }
@@ -30,7 +33,8 @@ export const restateLostMetadata: RestateScenario = {
   name: 'restate-lost-metadata',
   title: "Restate: the nodes' own metadata store loses its majority",
   about:
-    'Two of three nodes are restarted without their part of the metadata store. The third one still has the chains in memory.',
+    'Two of three nodes are restarted without their part of the metadata store. ' +
+    'The third one still has the chains in memory.',
   playbook: 'restate-metadata-lost',
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: false, keep: 1 });
@@ -48,7 +52,8 @@ export const restateLostEtcd: RestateScenario = {
   name: 'restate-lost-etcd',
   title: 'Restate: its etcd is lost, with all data',
   about:
-    'All three members are lost while calls continue. The metadata is rebuilt in an empty etcd from the caches of the nodes.',
+    'All three members are lost while calls continue. ' +
+    'The metadata is rebuilt in an empty etcd from the caches of the nodes.',
   playbook: 'restate-etcd-lost',
   disaster: async (scene) => {
     const lost = await scene.loseMetadata({ stayDown: true, keep: 0 });
@@ -63,7 +68,8 @@ export const restateNaiveProvision: RestateScenario = {
   name: 'restate-naive-provision',
   title: 'Restate: everything is restarted without metadata, and the nodes ask to be provisioned',
   about:
-    'No node has the metadata in its cache, and there is no backup. `restatectl provision` is not run, and the chains are rebuilt from the log-servers alone.',
+    'No node has the metadata in its cache, and there is no backup. ' +
+    '`restatectl provision` is not run, and the chains are rebuilt from the log-servers alone.',
   playbook: 'restate-awaiting-provisioning',
   // Invocations in flight stay pinned to deployments that were lost.
   mayStrandInvocations: true,
@@ -87,7 +93,8 @@ export const restateStaleBackup: RestateScenario = {
   name: 'restate-stale-backup',
   title: 'Restate: everything is restarted without metadata, and the backup is old',
   about:
-    'No node has the metadata in its cache. The backup lacks the last segments of every log, which are recovered from the log-servers.',
+    'No node has the metadata in its cache. ' +
+    'The backup lacks the last segments of every log, which are recovered from the log-servers.',
   playbook: 'restate-awaiting-provisioning',
   disaster: restateNaiveProvision.disaster,
   answers: async ({ logs }) => ({
@@ -121,7 +128,8 @@ export const restateLostLogServers: RestateScenario = {
   name: 'restate-lost-logservers',
   title: 'Restate: two of three log-servers are permanently lost',
   about:
-    'The surviving node was down for a while and lacks some records, so partitions are rolled back. The plan states the loss, and new work must not be affected.',
+    'The surviving node was down for a while and lacks some records, so partitions are rolled back. ' +
+    'The plan states the loss, and new work must not be affected.',
   playbook: 'restate-logserver-lost',
   mayStrandInvocations: true,
   prepare: async (scene) => {
@@ -174,12 +182,13 @@ export const restateStuckLog: RestateScenario = {
   name: 'restate-stuck-log',
   title: 'Restate: a manual recovery was abandoned halfway, and the logs are stuck',
   about:
-    'Two of three log-servers were declared lost and a log was sealed, but the settings still require two copies, so no new segment can be created.',
+    'Two of three log-servers were declared lost and a log was sealed, ' +
+    'but the settings still require two copies, so no new segment can be created.',
   playbook: 'restate-log-stuck',
   // The manual seal specifies the tail, so the log must not grow after the tail was read.
   callers: 'pause',
-  // Put every partition on every node. With only two replicas of each of the three partitions, the survivor would have
-  // to rebuild one partition from its own incomplete copy of the log.
+  // Put every partition on every node. With only two replicas of each of the three partitions, the survivor
+  // would have to rebuild one partition from its own incomplete copy of the log.
   prepare: async (scene) => {
     const { bank, cluster, nodes, logs, app } = scene;
     await again(scene, () => cluster.setReplication({ log: { node: 2 }, partition: { node: nodes.length } }));
@@ -194,8 +203,8 @@ export const restateStuckLog: RestateScenario = {
     const lost = await allButOne(scene);
     const { lsn: tail } = await scene.cluster.findTail(0);
     await scene.kill(...lost);
-    // Simulate an operator who runs `restatectl nodes set-storage-state … disabled --force`, forces a seal, and gets no
-    // further.
+    // Simulate an operator who runs `restatectl nodes set-storage-state … disabled --force`, forces a seal,
+    // and gets no further.
     await again(scene, async () => {
       await disable(scene.cluster, lost);
       await scene.cluster.seal({ logId: 0, tail, reason: 'by hand' });
@@ -203,7 +212,8 @@ export const restateStuckLog: RestateScenario = {
     return `${lost.join(' and ')} killed and declared lost, log 0 sealed, and nothing more done`;
   },
   answers: { copies: 'fewer', replication: '1', 'finish-with-fewer': 'wait' },
-  // The operator who sealed the log has already accepted any loss. The playbook only has to finish the recovery.
+  // The operator who sealed the log has already accepted any loss. The playbook only has to finish the
+  // recovery.
   expect: PROVEN,
 };
 
@@ -228,7 +238,8 @@ export const restateLostCluster: RestateScenario = {
   name: 'restate-lost-cluster',
   title: 'Restate: every node is gone, and copies of their volumes are left',
   about:
-    'The copies were taken one after the other, while calls continued. All nodes restart at the restore point that was created before the copies.',
+    'The copies were taken one after the other, while calls continued. ' +
+    'All nodes restart at the restore point that was created before the copies.',
   playbook: 'restate-cluster-lost',
   prepare: async ({ nodes, volumes }, { app }) => {
     const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));
@@ -248,7 +259,8 @@ export const restatePointInTime: RestateScenario = {
   name: 'restate-point-in-time',
   title: 'Restate: every node and disk is lost, and only the repository is left',
   about:
-    'A restore point is created while calls continue. Empty nodes are then restored to it from the repository.',
+    'A restore point is created while calls continue. ' +
+    'Empty nodes are then restored to it from the repository.',
   playbook: 'restate-point-in-time',
   prepare: async (_, { app }) => {
     const { id, pauseMs } = await createPoint(app, await app.connectAny({ create: true }));

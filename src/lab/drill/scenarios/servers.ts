@@ -16,14 +16,17 @@ async function membersOfThePast(scene: Scene): Promise<string[]> {
   return found;
 }
 
-/** Six servers, so that loglets alternate between two halves and spare servers remain after one half is lost. */
+/**
+ * Six servers, so that loglets alternate between two halves and spare servers remain after one half is lost.
+ */
 const TWO_HALVES = { ...USUAL_CLUSTER, servers: 6 };
 
 export const lostSegment: Scenario = {
   name: 'lost-segment',
   title: 'All servers of past loglets are destroyed',
   about:
-    'Three of six servers are destroyed; some segments were on them alone. The servers are retired, the loss is accepted explicitly, and the log continues.',
+    'Three of six servers are destroyed; some segments were on them alone. ' +
+    'The servers are retired, the loss is accepted explicitly, and the log continues.',
   playbook: 'segment-lost',
   cluster: TWO_HALVES,
   disaster: async (scene) => {
@@ -64,7 +67,8 @@ export const lostZone: Scenario = {
   name: 'lost-zone',
   title: 'A zone is lost',
   about:
-    'A third of the servers dies at once, among them a member of the last loglet. The log continues on other servers.',
+    'A third of the servers dies at once, among them a member of the last loglet. ' +
+    'The log continues on other servers.',
   playbook: 'logservers-lost',
   cluster: { ...USUAL_CLUSTER, servers: 6, zones: 3, minNodesetSize: 2, minZones: 2 },
   clients: 'only wait',
@@ -99,7 +103,8 @@ export const returnedServer: Scenario = {
   name: 'returned-server',
   title: 'A server returns after missing a recovery',
   about:
-    'A server was dead while the MetaStore was rebuilt without it. It returns in the old generation, and is fenced before any client uses it.',
+    'A server was dead while the MetaStore was rebuilt without it. ' +
+    'It returns in the old generation, and is fenced before any client uses it.',
   playbook: 'server-returned',
   cluster: { ...USUAL_CLUSTER, minNodesetSize: 3 },
   prepare: async (scene, operator) => {
@@ -168,7 +173,8 @@ export const unsealableLoss: Scenario = {
   name: 'unsealable-loss',
   title: 'The last loglet cannot be sealed, and its servers are permanently lost',
   about:
-    'Two of three members of the last loglet are destroyed, with entries that the third one never had. The log continues, and the loss is accepted and recorded.',
+    'Two of three members of the last loglet are destroyed, with entries that the third one never had. ' +
+    'The log continues, and the loss is accepted and recorded.',
   playbook: 'loglet-unsealable',
   cluster: MAJORITY,
   clients: 'only wait',
@@ -177,7 +183,8 @@ export const unsealableLoss: Scenario = {
     const { access, app } = scene;
     const [first = '', second = '', third = ''] = await lastMembers(scene);
     await wipeMembers(access.sandbox, [first, second], app.clock);
-    // Restart the third member. If it were only resumed, it would find the missed entries in its socket buffers.
+    // Restart the third member. If it were only resumed, it would find the missed entries in its socket
+    // buffers.
     await killMembers(access.sandbox, [third], app.clock);
     await startMembers(access, [third]);
     return `${first} and ${second} destroyed; ${third} restarted`;
@@ -190,7 +197,8 @@ export const badDisk: Scenario = {
   name: 'bad-disk',
   title: 'A disk has damaged entries',
   about:
-    'Bits of twenty entries flip on the disk of one server. A read detects the damage. Intact copies are served, and are used to repair the entries.',
+    'Bits of twenty entries flip on the disk of one server. A read detects the damage. ' +
+    'Intact copies are served, and are used to repair the entries.',
   playbook: 'entries-corrupt',
   cluster: USUAL_CLUSTER,
   disaster: async (scene) => {
@@ -217,7 +225,8 @@ export const stuckLog: Scenario = {
   name: 'stuck-log',
   title: 'A reconfiguration was interrupted',
   about:
-    'The last loglet is sealed, its successor was not installed, and the client that was reconfiguring has died.',
+    'The last loglet is sealed, its successor was not installed, ' +
+    'and the client that was reconfiguring has died.',
   playbook: 'log-stuck',
   cluster: USUAL_CLUSTER,
   clients: 'only wait',
@@ -228,8 +237,8 @@ export const stuckLog: Scenario = {
 };
 
 /**
- * Reads the segments from the live MetaStore. Unlike the recovery, a scenario may use this knowledge to choose its
- * targets.
+ * Reads the segments from the live MetaStore. Unlike the recovery, a scenario may use this knowledge to
+ * choose its targets.
  */
 async function readSegments({ access, logId }: Scene): Promise<readonly Segment[]> {
   const chain = await access.metaStore.get(logId);

@@ -14,7 +14,8 @@ export const restateWorstDay: RestateScenario = {
   name: 'restate-worst-day',
   title: 'Restate: every disk and the configuration are lost, and empty nodes provision themselves',
   about:
-    'The nodes come back on empty disks and form a new cluster. The operator has only the address of the repository, recovers the configuration from it, empties the nodes, and restores the cluster.',
+    'The nodes come back on empty disks and form a new cluster. The operator has only the address of ' +
+    'the repository, recovers the configuration from it, empties the nodes, and restores the cluster.',
   playbook: 'restate-all-disks-lost',
   disaster: async (scene, operator) => {
     const { nodes, volumes, cluster, bank } = scene;
@@ -26,7 +27,10 @@ export const restateWorstDay: RestateScenario = {
       return observed.every((node) => cachedNodes(node) !== undefined) || undefined;
     });
     await moveToNewMachine(scene, operator);
-    return 'every disk deleted; the nodes formed a new cluster; the configuration was recovered from the repository';
+    return (
+      'every disk deleted; the nodes formed a new cluster; ' +
+      'the configuration was recovered from the repository'
+    );
   },
   answers: async (scene) => {
     // The playbook asks the operator to confirm this change.

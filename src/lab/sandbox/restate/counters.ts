@@ -23,8 +23,8 @@ export interface CounterVerdict {
   readonly unknown: number;
   readonly value: number;
   /**
-   * `lost`: the value is below the number of acknowledged additions. `surplus`: it exceeds the number that were
-   * requested.
+   * `lost`: the value is below the number of acknowledged additions. `surplus`: it exceeds the number that
+   * were requested.
    */
   readonly verdict: 'equal' | 'within' | 'lost' | 'surplus';
 }

@@ -13,8 +13,8 @@ export interface HttpRequest {
 }
 
 /**
- * `refused`: no node accepted the request, so it had no effect. `failed`: Restate gave a final error, for example because the
- * invocation was killed. `unknown`: the request may or may not take effect.
+ * `refused`: no node accepted the request, so it had no effect. `failed`: Restate gave a final error, for
+ * example because the invocation was killed. `unknown`: the request may or may not take effect.
  */
 export type Reply =
   | { readonly outcome: 'acknowledged'; readonly value: unknown }
@@ -51,7 +51,10 @@ export class HttpApi {
     return reply;
   }
 
-  /** Repeats an idempotent request until it has a final answer or the time is up. With `mayBeGone`, a refusal is final. */
+  /**
+   * Repeats an idempotent request until it has a final answer or the time is up. With `mayBeGone`, a refusal
+   * is final.
+   */
   async retry(request: HttpRequest, { mayBeGone = false } = {}): Promise<Reply> {
     const isFinal = ({ outcome }: Reply) => (outcome === 'refused' ? mayBeGone : outcome !== 'unknown');
     const schedule = { forMs: PATIENCE_MS, everyMs: RETRY_MS, signal: this.#signal };

@@ -32,14 +32,17 @@ export class CallLoad {
     this.#request = request;
   }
 
-  /** Runs until the signal is aborted, and resolves when every call has ended. A later run continues the counts. */
+  /**
+   * Runs until the signal is aborted, and resolves when every call has ended. A later run continues the
+   * counts.
+   */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all(Array.from({ length: WORKERS }, () => this.#work(signal)));
   }
 
   /**
-   * Suspends the pacing until `more` further calls are acknowledged. Returns the total number of acknowledged calls at
-   * that point.
+   * Suspends the pacing until `more` further calls are acknowledged. Returns the total number of acknowledged
+   * calls at that point.
    */
   hurry(more: number): number {
     this.#wanted = this.acknowledged + more;

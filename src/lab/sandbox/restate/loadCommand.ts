@@ -32,7 +32,8 @@ export async function loadRestate(
   const { acknowledged, unknown, elapsedMs } = summary;
   app.out.result({ dir: sandbox.dir, ...summary, [isBank ? 'ledgerFile' : 'countersFile']: file }, () =>
     [
-      `${acknowledged} ${isBank ? 'payments' : 'additions'} acknowledged, ${unknown} unknown, in ${(elapsedMs / 1000).toFixed(1)} s.`,
+      `${acknowledged} ${isBank ? 'payments' : 'additions'} acknowledged, ${unknown} unknown, ` +
+        `in ${(elapsedMs / 1000).toFixed(1)} s.`,
       `Next: \`vlog-dr sandbox load ${isBank ? '--bank ' : ''}--check --dir ${shellText([sandbox.dir])}\``,
     ].join('\n'),
   );
@@ -87,7 +88,8 @@ async function checkSandboxBank(app: App, sandbox: Sandbox): Promise<ExitCode> {
   const { dir } = sandbox;
   if (!(await exists(paths.ledger(dir))))
     throw usageError(
-      `The sandbox has no payments to check. Make some with \`vlog-dr sandbox load --bank --dir ${shellText([dir])}\`.`,
+      'The sandbox has no payments to check. ' +
+        `Make some with \`vlog-dr sandbox load --bank --dir ${shellText([dir])}\`.`,
     );
   const bank = await connectBank(app, sandbox);
   const result = await checkBank(bank).finally(() =>
@@ -123,7 +125,10 @@ interface RecordedLoad {
 
 const SAVE_EVERY_MS = 500;
 
-/** Saves the record regularly, so that most of it survives if this process is killed, and once more at the end. */
+/**
+ * Saves the record regularly, so that most of it survives if this process is killed, and once more at the
+ * end.
+ */
 async function runLoad(app: App, { title, call, calls, file, record }: RecordedLoad) {
   const { clock } = app;
   const startedAt = clock.now();

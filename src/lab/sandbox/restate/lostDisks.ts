@@ -24,9 +24,10 @@ import { nodeConfig, nodeConfigPath, restateSandbox } from './members.ts';
 /**
  * Simulates the loss of the metadata store.
  *
- * If the store runs on dedicated members, they lose all their data, and the other nodes continue with their cached
- * metadata. If it runs on all nodes, they are killed and restarted without their metadata directories, as after lost
- * volumes, but keep their logs. The first `keep` nodes continue to run, with their metadata and their caches.
+ * If the store runs on dedicated members, they lose all their data, and the other nodes continue with their
+ * cached metadata. If it runs on all nodes, they are killed and restarted without their metadata directories,
+ * as after lost volumes, but keep their logs. The first `keep` nodes continue to run, with their metadata and
+ * their caches.
  */
 export async function loseMetadata(
   access: Startable,
@@ -54,8 +55,8 @@ interface Listed {
 }
 
 /**
- * Destroys a node and starts an empty replacement. The replacement has a new name, because Restate rejects an empty
- * disk under an old name.
+ * Destroys a node and starts an empty replacement. The replacement has a new name, because Restate rejects an
+ * empty disk under an old name.
  */
 export async function replaceNode(
   app: App,
@@ -99,7 +100,10 @@ async function replaceInConfig({ dir }: Sandbox, lost: string, node: Listed['nod
 }
 
 export interface Volumes {
-  /** Copies a node's data at a single point in time, like a volume snapshot, while the other nodes keep running. */
+  /**
+   * Copies a node's data at a single point in time, like a volume snapshot, while the other nodes keep
+   * running.
+   */
   copy(id: string): Promise<void>;
   /** Destroys all nodes and their disks, then restores the copies of the given nodes. It starts no node. */
   replace(ids: readonly string[]): Promise<void>;

@@ -40,7 +40,8 @@ const ROCKSDB_MEMORY = '96 MiB';
 export const nodeConfigPath = (dir: string, id: string) => join(dir, 'nodes', `${id}.toml`);
 
 /**
- * Returns the Restate configuration file of one node. It sets every address, because the default ports may be in use.
+ * Returns the Restate configuration file of one node. It sets every address, because the default ports may be
+ * in use.
  */
 export function nodeConfig(sandbox: Sandbox, id: string): string {
   const { state, dir } = sandbox;
@@ -69,11 +70,14 @@ ${more === undefined ? '' : worker(more, join(dir, 'tmp', id))}`;
 }
 
 /**
- * Sets `tmp-dir`, because by default a node leaves a directory behind in the system's temporary directory at every
- * start.
+ * Sets `tmp-dir`, because by default a node leaves a directory behind in the system's temporary directory at
+ * every start.
  */
 function worker(ports: { readonly adminPort: number; readonly ingressPort: number }, tmpDir: string): string {
-  return `[admin]\n${listen(ports.adminPort)}\n[ingress]\n${listen(ports.ingressPort)}\n[worker.invoker]\ntmp-dir = "${tmpDir}"\n`;
+  return (
+    `[admin]\n${listen(ports.adminPort)}\n[ingress]\n` +
+    `${listen(ports.ingressPort)}\n[worker.invoker]\ntmp-dir = "${tmpDir}"\n`
+  );
 }
 
 /** Whether the sandbox uses Restate's built-in metadata store without dedicated metadata nodes. */
@@ -91,10 +95,15 @@ function metadataClient(state: SandboxState): string {
   const addresses = holders.map(({ port }) =>
     metaStore.kind === 'etcd' ? `127.0.0.1:${port}` : `${urlOf(port)}/`,
   );
-  return `type = "${metaStore.kind === 'etcd' ? 'etcd' : 'replicated'}"\naddresses = ${JSON.stringify(addresses)}`;
+  return (
+    `type = "${metaStore.kind === 'etcd' ? 'etcd' : 'replicated'}"\naddresses = ` +
+    `${JSON.stringify(addresses)}`
+  );
 }
 
-/** Returns the contents of `DIR/vlog-dr.yaml`. The fingerprint is known only after the cluster is provisioned. */
+/**
+ * Returns the contents of `DIR/vlog-dr.yaml`. The fingerprint is known only after the cluster is provisioned.
+ */
 export function restateSandboxConfig(sandbox: Sandbox, fingerprint?: bigint): string {
   const { state, dir } = sandbox;
   const { metaStore } = state;

@@ -10,9 +10,9 @@ import {
 import { bankServices } from './bank/services.ts';
 
 /**
- * The program that serves the sandbox's application: `node restateService.js PORT`. It serves every deployment. The root
- * path is version 1, and `/v2`, `/v3` and so on are the later versions. `/counter-bad` and `/counter-fixed` are
- * releases of the counters alone.
+ * The program that serves the sandbox's application: `node restateService.js PORT`. It serves every
+ * deployment. The root path is version 1, and `/v2`, `/v3` and so on are the later versions. `/counter-bad`
+ * and `/counter-fixed` are releases of the counters alone.
  */
 
 /** In the bad release, `add` forgets to read the count. */

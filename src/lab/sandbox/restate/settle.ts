@@ -18,12 +18,12 @@ export async function readChains({ registers }: RestateCluster): Promise<Chains>
 }
 
 /**
- * Moves each log's sequencer to the node that leads its partition. Restate would do this itself five seconds later, but
- * it might then seal a log while the metadata store is down and be unable to continue it. Calls would stop for a reason
- * other than the disaster.
+ * Moves each log's sequencer to the node that leads its partition. Restate would do this itself five seconds
+ * later, but it might then seal a log while the metadata store is down and be unable to continue it. Calls
+ * would stop for a reason other than the disaster.
  *
- * Resolves only when every node has learned of the last move, because a node that has not would refuse to seal and
- * would remember an older chain.
+ * Resolves only when every node has learned of the last move, because a node that has not would refuse to
+ * seal and would remember an older chain.
  */
 export async function settle(cluster: RestateCluster, clock: Clock, signal?: AbortSignal): Promise<void> {
   let still = { version: 0, since: clock.now() };
@@ -45,7 +45,8 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
     });
     if (chains.version !== still.version) still = { version: chains.version, since: clock.now() };
     if (hasHeard && (apart.length === 0 || clock.now() - still.since > STILL_MS)) return;
-    // Move one log at a time, because all chains share one register. A failed move is retried in the next round.
+    // Move one log at a time, because all chains share one register. A failed move is retried in the next
+    // round.
     for (const { logId, last, leader } of hasHeard ? apart : [])
       if (last?.kind === 'replicated' && leader !== undefined)
         await ignorePortError(() => cluster.sealAndExtend({ logId, ...last, sequencer: leader.id }));
@@ -54,8 +55,8 @@ export async function settle(cluster: RestateCluster, clock: Clock, signal?: Abo
 }
 
 /**
- * Waits until every replica of every partition has applied its whole log. If no call is in flight, nothing then remains
- * to be applied.
+ * Waits until every replica of every partition has applied its whole log. If no call is in flight, nothing
+ * then remains to be applied.
  */
 export async function awaitApplied(
   cluster: RestateCluster,

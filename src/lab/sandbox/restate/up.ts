@@ -127,8 +127,8 @@ interface Wanted {
 }
 
 /**
- * Waits until the cluster can survive the loss of any node: all nodes have joined, and every partition has a leader, a
- * follower and a log on three nodes.
+ * Waits until the cluster can survive the loss of any node: all nodes have joined, and every partition has a
+ * leader, a follower and a log on three nodes.
  */
 export async function awaitServing(
   app: Pick<App, 'clock' | 'signal'>,
@@ -161,8 +161,9 @@ const NODESET = 3;
 /**
  * Extends every log to three nodes, and returns whether all logs already had three.
  *
- * A log that was created before the third node joined has only two nodes, and stops permanently if one of them fails.
- * Restate moves a log only if its partition has a leader, and no leader can be elected without the log.
+ * A log that was created before the third node joined has only two nodes, and stops permanently if one of
+ * them fails. Restate moves a log only if its partition has a leader, and no leader can be elected without
+ * the log.
  */
 async function widenLogs(cluster: RestateCluster): Promise<boolean> {
   const narrow = [...(await readChains(cluster)).logs].flatMap(([logId, segments]) => {

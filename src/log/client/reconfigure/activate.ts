@@ -14,15 +14,18 @@ async function activate(ctx: LogContext, chain: Chain): Promise<void> {
   const answers = await storesOf(segment, ctx.logServers).activate(chain.generation, chain.version);
   if (!ctx.knownActive.has(segment.logletId) && !showsActive(segment, answers.copies))
     throw new DrError('E_UNREACHABLE', {
-      message: `Loglet ${segment.logletId} of log ${ctx.logId} is installed, but could not be activated on a commit quorum: ${describeReplies(answers.replies)}. The log accepts no appends until it is activated; no entry was changed.`,
+      message:
+        `Loglet ${segment.logletId} of log ${ctx.logId} is installed, ` +
+        `but could not be activated on a commit quorum: ${describeReplies(answers.replies)}. ` +
+        'The log accepts no appends until it is activated; no entry was changed.',
       context: { logletId: segment.logletId },
     });
   ctx.knownActive.add(segment.logletId);
 }
 
 /**
- * Runs steps 4 and 5 (snapshot, activate, close) for the chain's last loglet, whichever client installed it. Each step
- * is idempotent, so the next client can finish a reconfiguration that was interrupted at any step.
+ * Runs steps 4 and 5 (snapshot, activate, close) for the chain's last loglet, whichever client installed it.
+ * Each step is idempotent, so the next client can finish a reconfiguration that was interrupted at any step.
  */
 export async function completeLast(ctx: LogContext, chain: Chain): Promise<void> {
   const segment = lastSegment(chain);
@@ -38,9 +41,9 @@ export async function completeLast(ctx: LogContext, chain: Chain): Promise<void>
 }
 
 /**
- * Like `completeLast`, for a loglet that this client has just installed and whose progress it therefore knows. The
- * earlier ends are looked up during the activation but recorded only after it, because a close record certifies the
- * activation.
+ * Like `completeLast`, for a loglet that this client has just installed and whose progress it therefore
+ * knows. The earlier ends are looked up during the activation but recorded only after it, because a close
+ * record certifies the activation.
  */
 export async function completeOwn(ctx: LogContext, chain: Chain, predecessor: Chain): Promise<void> {
   const activated = async () => {
@@ -57,9 +60,9 @@ interface OpenEnd {
 }
 
 /**
- * The second half of step 5: writes a close record on every earlier segment that lacks one. It writes the oldest first,
- * so that a record on one segment certifies that all earlier records were written, and the next client can detect a
- * crash partway through.
+ * The second half of step 5: writes a close record on every earlier segment that lacks one. It writes the
+ * oldest first, so that a record on one segment certifies that all earlier records were written, and the next
+ * client can detect a crash partway through.
  */
 async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]): Promise<void> {
   for (const { segment, record } of [...ends].reverse()) {
@@ -70,20 +73,21 @@ async function closeEnds(ctx: LogContext, chain: Chain, ends: readonly OpenEnd[]
     );
     if (refused.length > 0)
       ctx.reporter.warn(
-        `The end of loglet ${segment.logletId} of log ${ctx.logId} was not recorded on every server: ${describeReplies(refused)}.`,
+        `The end of loglet ${segment.logletId} of log ${ctx.logId} was not recorded on every server: ` +
+          `${describeReplies(refused)}.`,
       );
   }
 }
 
 /**
- * One round of requests usually suffices. It covers the last segment, its predecessor, and the segment before that,
- * which nearly always has its close record.
+ * One round of requests usually suffices. It covers the last segment, its predecessor, and the segment before
+ * that, which nearly always has its close record.
  */
 const ASKED_AT_ONCE = 3;
 
 /**
- * Finds the segments that still need a close record, newest first. The search goes back from the last loglet's
- * predecessor, and stops at the first segment that has its record on every reachable store.
+ * Finds the segments that still need a close record, newest first. The search goes back from the last
+ * loglet's predecessor, and stops at the first segment that has its record on every reachable store.
  */
 async function openEnds(ctx: LogContext, chain: Chain): Promise<OpenEnd[]> {
   const found: OpenEnd[] = [];
@@ -95,8 +99,8 @@ async function openEnds(ctx: LogContext, chain: Chain): Promise<OpenEnd[]> {
     const copies = observed[index] ?? (await readCopies(ctx, segment));
     if (copies.length > 0 && copies.every((copy) => copy.state.close !== undefined)) break;
     const described = successor[0]?.state.descriptor;
-    // The record needs a copy of the segment to be written to, and the successor's descriptor for its content. If
-    // either is unavailable, a repair writes the record when the servers return.
+    // The record needs a copy of the segment to be written to, and the successor's descriptor for its
+    // content. If either is unavailable, a repair writes the record when the servers return.
     if (copies.length > 0 && described !== undefined)
       found.push({ segment, record: toCloseRecord(segment, described) });
     successor = copies;

@@ -39,9 +39,9 @@ export async function install(ctx: LogContext, chain: Chain, descriptor: Descrip
 }
 
 /**
- * Performs a compare-and-set and determines its outcome. If there is no response, it retries the same write until it
- * sees that the register has moved past `from` (`undefined` for an empty register). Treating the loglet as an orphan
- * after a timeout would be unsafe, because the delayed write could still install it.
+ * Performs a compare-and-set and determines its outcome. If there is no response, it retries the same write
+ * until it sees that the register has moved past `from` (`undefined` for an empty register). Treating the
+ * loglet as an orphan after a timeout would be unsafe, because the delayed write could still install it.
  *
  * `effect` describes the state of the log if nothing could be written.
  */
@@ -84,30 +84,36 @@ function isForGood(error: PortError): boolean {
 function settle(to: Chain, current: Chain | undefined): Installed {
   if (current === undefined)
     throw new DrError('E_METASTORE_LOST', {
-      message: `The register of log ${to.logId} is empty, although version ${to.version} was meant to replace an earlier version.`,
+      message:
+        `The register of log ${to.logId} is empty, ` +
+        `although version ${to.version} was meant to replace an earlier version.`,
       effect: NOTHING_WRITTEN,
     });
   if (compareMoments(current, to) === 0 && chainDigest(current) === chainDigest(to))
     return { installed: true, current };
   if (compareMoments(current, to) >= 0) return { installed: false, current };
   throw new DrError('E_STALE_REGISTER', {
-    message: `The register of log ${to.logId} went back to version ${current.version} while version ${to.version} was being installed.`,
+    message:
+      `The register of log ${to.logId} went back to version ${current.version} while ` +
+      `version ${to.version} was being installed.`,
     effect: NOTHING_WRITTEN,
   });
 }
 
 function unknown(to: Chain, cause: PortError): DrError {
   return new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The MetaStore did not confirm whether version ${to.version} of log ${to.logId} was installed (${cause.message}). Either way no entry is lost.`,
+    message:
+      `The MetaStore did not confirm whether version ${to.version} of log ${to.logId} was ` +
+      `installed (${cause.message}). Either way no entry is lost.`,
     hint: 'Run the command again when the MetaStore is reachable, to finish the operation.',
     cause,
   });
 }
 
 /**
- * Step 4. If the predecessor's rule requires a snapshot, the snapshot must be in the repository before the activation.
- * A recovery relies on this order: once it occupies the next version, it concludes that any loglet missing from the
- * repository was never active.
+ * Step 4. If the predecessor's rule requires a snapshot, the snapshot must be in the repository before the
+ * activation. A recovery relies on this order: once it occupies the next version, it concludes that any
+ * loglet missing from the repository was never active.
  */
 export async function snapshotInstalled(
   ctx: LogContext,
@@ -115,7 +121,9 @@ export async function snapshotInstalled(
   repositoryId: string | undefined,
 ): Promise<void> {
   if (lastSegment(chain).snapshotRequired !== true) return await snapshotBestEffort(ctx, chain);
-  const effect = `Version ${chain.version} is installed but not active, so the log accepts no appends until the repository is reachable.`;
+  const effect =
+    `Version ${chain.version} is installed but not active, ` +
+    'so the log accepts no appends until the repository is reachable.';
   await writeRequired(ctx, chain, repositoryId, effect);
 }
 
@@ -127,7 +135,8 @@ export async function snapshotBestEffort(ctx: LogContext, chain: Chain): Promise
   } catch (error) {
     if (!isFailure(error)) throw error;
     ctx.reporter.warn(
-      `Version ${chain.version} of log ${ctx.logId} is not in the repository: ${error.message}. Run \`vlog-dr backup\`.`,
+      `Version ${chain.version} of log ${ctx.logId} is not in the repository: ${error.message}. ` +
+        'Run `vlog-dr backup`.',
     );
   }
 }
@@ -141,7 +150,9 @@ export async function writeRequired(
 ): Promise<void> {
   if (ctx.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-      message: `Log ${ctx.logId} requires a snapshot of version ${chain.version}, but no repository is configured.`,
+      message:
+        `Log ${ctx.logId} requires a snapshot of version ${chain.version}, ` +
+        'but no repository is configured.',
       effect,
       hint: 'Configure the repository of this cluster.',
     });
@@ -150,7 +161,9 @@ export async function writeRequired(
   } catch (error) {
     if (!isPortError(error)) throw error;
     throw new DrError(error.failure === 'denied' ? 'E_DENIED' : 'E_REPOSITORY_UNAVAILABLE', {
-      message: `The snapshot of version ${chain.version} of log ${ctx.logId} could not be written (${error.message}).`,
+      message:
+        `The snapshot of version ${chain.version} of log ${ctx.logId} could not be ` +
+        `written (${error.message}).`,
       effect,
       cause: error,
     });
@@ -158,8 +171,8 @@ export async function writeRequired(
 }
 
 /**
- * Throws unless the configured repository is the expected one. A fence in one repository says nothing about snapshots
- * in another.
+ * Throws unless the configured repository is the expected one. A fence in one repository says nothing about
+ * snapshots in another.
  */
 async function assertRepository(
   ctx: LogContext,
@@ -173,8 +186,8 @@ async function assertRepository(
 }
 
 /**
- * Writes the snapshot. A lower version that is no longer available is marked as a gap, so that no client can act on it
- * later.
+ * Writes the snapshot. A lower version that is no longer available is marked as a gap, so that no client can
+ * act on it later.
  */
 async function write(
   ctx: LogContext,

@@ -19,7 +19,10 @@ import type { LogContext } from '../context.ts';
 
 /** The caller's requirements for the successor. Omitted fields default to the client's policy. */
 export interface SuccessorRequest {
-  /** By default, the successor has the kind and the stripes of the last loglet, as far as the live servers allow. */
+  /**
+   * By default, the successor has the kind and the stripes of the last loglet, as far as the live servers
+   * allow.
+   */
   readonly kind?: LogletKind;
   /** The number of stripes of a striped loglet. */
   readonly stripes?: number;
@@ -40,8 +43,8 @@ type Chosen = Extract<NodesetChoice, { choice: 'nodeset' }> & { readonly kind: L
 export const SEALED = 'The log is sealed and accepts no appends until it is reconfigured; no entry is lost.';
 
 /**
- * Chooses a nodeset from the live servers. This happens before the seal, so that a log is not sealed if it has nowhere
- * to continue.
+ * Chooses a nodeset from the live servers. This happens before the seal, so that a log is not sealed if it
+ * has nowhere to continue.
  */
 export function chooseSuccessor(
   ctx: LogContext,
@@ -67,7 +70,9 @@ export function chooseSuccessor(
     problems = choice.problems;
   }
   throw new DrError('E_NO_ADMISSIBLE_NODESET', {
-    message: `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${problems.join(' ')}${inBrackets(live.complaints)}`,
+    message:
+      `Cannot create a successor of loglet ${lastSegment(chain).logletId}: ${problems.join(' ')}` +
+      `${inBrackets(live.complaints)}`,
     effect,
     context: { candidates: live.candidates.map((one) => one.serverId) },
   });
@@ -81,8 +86,8 @@ interface Layout {
 const DEFAULT_STRIPES = 2;
 
 /**
- * Lists the layouts to try, in order. A requested kind is never replaced by another. Otherwise the log keeps its
- * layout if it can, and falls back to one that needs fewer servers.
+ * Lists the layouts to try, in order. A requested kind is never replaced by another. Otherwise the log keeps
+ * its layout if it can, and falls back to one that needs fewer servers.
  */
 function layoutsFor(last: Segment, request: SuccessorRequest): Layout[] {
   const { kind, separateNodesets = false } = request;
@@ -98,9 +103,9 @@ function layoutsFor(last: Segment, request: SuccessorRequest): Layout[] {
 }
 
 /**
- * Step 2. The descriptor must be durable on *every* store of the nodeset before the register may name it, because a
- * rebuild could not find an installed loglet that no store holds. If any store fails, the next attempt creates a new
- * loglet.
+ * Step 2. The descriptor must be durable on *every* store of the nodeset before the register may name it,
+ * because a rebuild could not find an installed loglet that no store holds. If any store fails, the next
+ * attempt creates a new loglet.
  */
 export async function provisionSuccessor(
   ctx: LogContext,
@@ -127,7 +132,8 @@ export async function provisionSuccessor(
     const holding = agreed(replies);
     if (holding.size === descriptor.nodeset.length) return descriptor;
     ctx.reporter.note(
-      `Loglet ${descriptor.logletId} was not provisioned on every server (${describeReplies(replies)}). Creating another loglet.`,
+      `Loglet ${descriptor.logletId} was not provisioned on every server (${describeReplies(replies)}). ` +
+        'Creating another loglet.',
     );
     for (const { serverId } of descriptor.nodeset) if (!holding.has(serverId)) failed.add(serverId);
     const live = await probeServers(ctx, chain.clusterId);
@@ -179,14 +185,16 @@ export async function probeServers(
 }
 
 /**
- * Throws if a server is in a later generation. A recovery has then taken over the cluster, and this client must not
- * provision any loglet.
+ * Throws if a server is in a later generation. A recovery has then taken over the cluster, and this client
+ * must not provision any loglet.
  */
 export function stopIfLater(live: LiveServers, generation: Generation): void {
   const held = live.generation;
   if (held === undefined || compareGenerations(held, generation) <= 0) return;
   throw refusal('E_STALE_GENERATION', {
-    message: `A server is at generation ${describeGeneration(held)}, but this chain is at generation ${describeGeneration(generation)}, so a recovery has taken over the cluster.`,
+    message:
+      `A server is at generation ${describeGeneration(held)}, but this chain is at generation ` +
+      `${describeGeneration(generation)}, so a recovery has taken over the cluster.`,
     context: { held, generation },
   });
 }

@@ -12,30 +12,37 @@ import { prove, type Sealed, sealLast } from './seal.ts';
 import { checkSiblings } from './siblings.ts';
 
 /**
- * A reconfiguration (protocol §3): the last loglet is sealed, and a new one accepts appends. Any client may start one, or
- * finish another client's. If a client is killed after any step, the next one continues from the durable state.
+ * A reconfiguration (protocol §3): the last loglet is sealed, and a new one accepts appends. Any client may
+ * start one, or finish another client's. If a client is killed after any step, the next one continues from
+ * the durable state.
  *
  *   0. Check that the MetaStore is writable and that enough servers are reachable. This changes nothing.
- *   1. Seal the last loglet, infer its tail T, and repair the copies up to T. The next client would seal it again.
+ *   1. Seal the last loglet, infer its tail T, and repair the copies up to T. The next client would seal it
+ *      again.
  *   2. Provision the descriptor on every store, with start T. A crash now leaves an orphan.
- *   3. Install the loglet by compare-and-set from version v to v + 1. The next client would continue at step 4.
+ *   3. Install the loglet by compare-and-set from version v to v + 1. The next client would continue at step
+ *      4.
  *   4. Snapshot version v + 1, after all lower versions. The next client would not write the snapshot again.
- *   5. Activate the loglet on a commit quorum, and then close the earlier ones. A crash in between leaves their ends
- *      final but unrecorded.
+ *   5. Activate the loglet on a commit quorum, and then close the earlier ones. A crash in between leaves
+ *      their ends final but unrecorded.
  */
 export interface ReconfigureRequest extends SuccessorRequest {
   /**
-   * Reconfigure only if this loglet is still the last one. A client that suspects a loglet must not seal its successor.
+   * Reconfigure only if this loglet is still the last one. A client that suspects a loglet must not seal its
+   * successor.
    */
   readonly suspect?: LogletId;
-  /** The caller is a recovery that has just ended the last loglet, with a proof or with the operator's consent. */
+  /**
+   * The caller is a recovery that has just ended the last loglet, with a proof or with the operator's
+   * consent.
+   */
   readonly isEndDecided?: boolean;
 }
 
 export interface Reconfigured {
   /**
-   * `superseded` means that another client's loglet won. This client completed that loglet, and added none of its own
-   * to the chain.
+   * `superseded` means that another client's loglet won. This client completed that loglet, and added none of
+   * its own to the chain.
    */
   readonly outcome: 'installed' | 'superseded';
   readonly chain: Chain;
@@ -44,7 +51,8 @@ export interface Reconfigured {
 }
 
 /**
- * A round is repeated only after a lost race against a trim, so each repeat means that another client made progress.
+ * A round is repeated only after a lost race against a trim, so each repeat means that another client made
+ * progress.
  */
 const MAX_ROUNDS = 16;
 
@@ -76,7 +84,9 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
     if (result !== 'again') return result;
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
-    message: `The chain of log ${ctx.logId} kept changing during the reconfiguration, and this client installed nothing. No entry was changed.`,
+    message:
+      `The chain of log ${ctx.logId} kept changing during the reconfiguration, ` +
+      'and this client installed nothing. No entry was changed.',
     hint: 'Run the command again.',
   });
 }
@@ -98,8 +108,8 @@ async function installAndComplete(
 ): Promise<Reconfigured | 'again'> {
   const { chain, descriptor, sealed } = step;
   const { installed, current } = await install(ctx, chain, descriptor);
-  // The view learns the chain immediately. The activation does not wait for the cache write, because appends are
-  // waiting for the activation.
+  // The view learns the chain immediately. The activation does not wait for the cache write, because appends
+  // are waiting for the activation.
   const learned = ctx.view.learn(current);
   if (installed) {
     const isLast = lastSegment(current).logletId === descriptor.logletId;
@@ -108,8 +118,8 @@ async function installAndComplete(
     return { outcome: 'installed', chain: current, sealed };
   }
   await learned;
-  // A trim won the race for this version, so the last loglet is unchanged and has no successor yet. Our loglet stays an
-  // orphan until another loglet is installed at its index.
+  // A trim won the race for this version, so the last loglet is unchanged and has no successor yet. Our
+  // loglet stays an orphan until another loglet is installed at its index.
   if (lastSegment(current).logletId === lastSegment(chain).logletId) return 'again';
   const adopted = await superseded(ctx, current);
   await dropOrphan(ctx, adopted.chain, { descriptor });
@@ -121,13 +131,19 @@ async function superseded(ctx: LogContext, chain: Chain): Promise<Reconfigured> 
   return { outcome: 'superseded', chain };
 }
 
-/** A close record or an activation mark proves that the successor was installed, so a register that lacks it is outdated. */
+/**
+ * A close record or an activation mark proves that the successor was installed, so a register that lacks it
+ * is outdated.
+ */
 async function assertNotOutdated(ctx: LogContext, chain: Chain, successor: LogletId): Promise<void> {
   const again = await ctx.view.fromRegister();
   if (again.version !== chain.version) return;
   if (again.segments.some((segment) => segment.logletId === successor)) return;
   throw new DrError('E_STALE_REGISTER', {
-    message: `Loglet ${lastSegment(chain).logletId} was succeeded by ${successor}, which is not in version ${again.version} of the register, so the register is out of date. The loglet was already sealed; nothing else was changed.`,
+    message:
+      `Loglet ${lastSegment(chain).logletId} was succeeded by ${successor}, ` +
+      `which is not in version ${again.version} of the register, so the register is out of date. ` +
+      'The loglet was already sealed; nothing else was changed.',
     context: { logletId: lastSegment(chain).logletId, successor, registerVersion: again.version },
   });
 }

@@ -22,7 +22,10 @@ export type Sealed =
       readonly committed: Position;
       /** The members that now hold every entry below T. */
       readonly whole: ReadonlySet<ServerId>;
-      /** Whether those members lack a commit quorum. This must be reported, and repaired when the servers return. */
+      /**
+       * Whether those members lack a commit quorum. This must be reported, and repaired when the servers
+       * return.
+       */
       readonly underReplicated: boolean;
     }
   /** The loglet's successor was already active, so the caller's chain is outdated. */
@@ -32,8 +35,8 @@ export type Sealed =
 export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   const segment = lastSegment(chain);
   const answers = await openLoglet(segment, ctx.logServers).seal(chain.generation);
-  // An accepted loss in the chain takes precedence, even if a close record names a successor that was lost with its
-  // servers.
+  // An accepted loss in the chain takes precedence, even if a close record names a successor that was lost
+  // with its servers.
   if (segment.loss !== undefined)
     return acceptedEnd(ctx, { chain, segment, answers, end: segment.loss.from });
   const successor = closedBy(chain, answers.copies);
@@ -48,14 +51,15 @@ export async function sealLast(ctx: LogContext, chain: Chain): Promise<Sealed> {
   const underReplicated = !containsCommitQuorum(quorumSystem(segment.durability, segment.nodeset), whole);
   if (underReplicated && inferred.tail > segment.start)
     ctx.reporter.warn(
-      `Loglet ${segment.logletId} of log ${ctx.logId} is under-replicated below ${inferred.tail}: only ${[...whole].join(', ')} can supply a complete copy.`,
+      `Loglet ${segment.logletId} of log ${ctx.logId} is under-replicated below ${inferred.tail}: ` +
+        `only ${[...whole].join(', ')} can supply a complete copy.`,
     );
   return { sealed: 'yes', tail: inferred.tail, committed: inferred.committed, whole, underReplicated };
 }
 
 /**
- * Ends the loglet at the position from which, according to the chain, an operator accepted a loss. The unreachable
- * stores were cut off by other means.
+ * Ends the loglet at the position from which, according to the chain, an operator accepted a loss. The
+ * unreachable stores were cut off by other means.
  */
 async function acceptedEnd(
   ctx: LogContext,
@@ -71,9 +75,9 @@ function answerOf({ serverId, state }: Copy) {
 }
 
 /**
- * Returns the successor that a close record names, unless that successor predates this generation. If the chain lacks
- * an older successor, a recovery left it out after fencing, with the operator's consent. The chain then overrules the
- * close record and is not outdated, so the log must be able to continue.
+ * Returns the successor that a close record names, unless that successor predates this generation. If the
+ * chain lacks an older successor, a recovery left it out after fencing, with the operator's consent. The
+ * chain then overrules the close record and is not outdated, so the log must be able to continue.
  */
 function closedBy({ generationStart }: Chain, copies: readonly Copy[]): LogletId | undefined {
   const successors = copies.flatMap(({ state }) => state.close?.successor ?? []);
@@ -87,7 +91,10 @@ function unsealable(
 ): DrError {
   const sets = wouldSettle.map((set) => set.join('+')).join(', or ');
   return new DrError('E_UNSEALABLE', {
-    message: `Loglet ${segment.logletId} cannot be sealed (${complaints || 'its stores are gone'}), because some acknowledged entries may exist only on the unreachable servers. No entry was changed. To resolve this, bring back any of these: ${sets}.`,
+    message:
+      `Loglet ${segment.logletId} cannot be sealed (${complaints || 'its stores are gone'}), ` +
+      'because some acknowledged entries may exist only on the unreachable servers. ' +
+      `No entry was changed. To resolve this, bring back any of these: ${sets}.`,
     context: { logletId: segment.logletId, wouldSettle },
   });
 }
@@ -106,8 +113,8 @@ export function contradicted(segment: Segment, gap: Contradiction, effect: Effec
 
 /**
  * Step 0. Sealing is permanent, so this first checks everything that could block the later steps. Otherwise a
- * reconfiguration would take down a healthy log if the MetaStore or a required repository were down, or if too few
- * members were reachable.
+ * reconfiguration would take down a healthy log if the MetaStore or a required repository were down, or if
+ * too few members were reachable.
  */
 export async function prove(ctx: LogContext, chain: Chain): Promise<LiveServers> {
   assertRoom(chain, ctx.metaStore.description.registerLimit, 'Nothing was sealed.');
@@ -132,11 +139,12 @@ async function proveWritable(ctx: LogContext): Promise<void> {
 }
 
 /**
- * Under the rule `required`, this version must be in the repository before any later version is written or any
- * successor is activated.
+ * Under the rule `required`, this version must be in the repository before any later version is written or
+ * any successor is activated.
  *
- * If the last loglet's own activation is still waiting for its snapshot, that snapshot is also written first. The
- * loglet's own rule may be looser, and its successor could otherwise be activated past a recovery's fence.
+ * If the last loglet's own activation is still waiting for its snapshot, that snapshot is also written first.
+ * The loglet's own rule may be looser, and its successor could otherwise be activated past a recovery's
+ * fence.
  */
 async function proveSnapshots(ctx: LogContext, chain: Chain): Promise<void> {
   const last = lastSegment(chain);
@@ -146,8 +154,8 @@ async function proveSnapshots(ctx: LogContext, chain: Chain): Promise<void> {
 }
 
 /**
- * Throws unless a seal quorum is reachable. Members that this client cannot reach may still be serving appends, and
- * sealing even one store would stop their sequencer.
+ * Throws unless a seal quorum is reachable. Members that this client cannot reach may still be serving
+ * appends, and sealing even one store would stop their sequencer.
  */
 function assertSealable(chain: Chain, live: LiveServers): void {
   const segment = lastSegment(chain);

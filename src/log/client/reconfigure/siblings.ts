@@ -20,15 +20,15 @@ interface SiblingCheckInput {
 }
 
 /**
- * Checks whether the register could be an old copy, that is, whether the log has already continued in a loglet that the
- * chain lacks. Unreachable servers never block a reconfiguration. They are left out of `stores`, and a later rebuild
- * takes that into account (`core/reconstruct/hiddenSiblings.ts`).
+ * Checks whether the register could be an old copy, that is, whether the log has already continued in a
+ * loglet that the chain lacks. Unreachable servers never block a reconfiguration. They are left out of
+ * `stores`, and a later rebuild takes that into account (`core/reconstruct/hiddenSiblings.ts`).
  */
 export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): Promise<SiblingCheck> {
   const { chain, reachable, lastCopies } = input;
   const last = lastSegment(chain);
-  // A loglet that is open on a commit quorum was never sealed and has no successor. The stores that were checked when
-  // it was provisioned therefore need no new check.
+  // A loglet that is open on a commit quorum was never sealed and has no successor. The stores that were
+  // checked when it was provisioned therefore need no new check.
   const hasNoSuccessor = input.isEndDecided || showsUnsealed(last, lastCopies);
   const inherited = hasNoSuccessor ? (lastCopies[0]?.state.descriptor.stores ?? last.nodeset) : [];
   const known = new Set(inherited.map(({ storeId }) => storeId));

@@ -13,7 +13,9 @@ import { backOff, type StoreDeps } from './transactions.ts';
 import { FetchedView } from './view.ts';
 import type { OpenStore, StoredLoglet } from './znodes.ts';
 
-/** The state on which an append is built. The transaction checks all three versions, so it may be out of date. */
+/**
+ * The state on which an append is built. The transaction checks all three versions, so it may be out of date.
+ */
 interface Head {
   readonly store: OpenStore;
   readonly loglet: StoredLoglet;
@@ -38,12 +40,13 @@ const RECONNECT_MS = 100;
 const CONTENDED: Refusal = { code: 'full', detail: 'other clients kept writing to the loglet first' };
 
 /**
- * Appends to one ZooKeeper loglet (`protocol.md` §3). There is no sequencer: one transaction advances the tail in the
- * loglet's record and creates the chunks, and it fails if a seal or another append changed the record first.
+ * Appends to one ZooKeeper loglet (`protocol.md` §3). There is no sequencer: one transaction advances the
+ * tail in the loglet's record and creates the chunks, and it fails if a seal or another append changed the
+ * record first.
  *
- * A client that succeeds knows the new version, so its next append takes one round trip. A client that has to read first
- * would always lose to it. The loser therefore waits briefly and then takes the loglet's turn, which makes the winner's
- * next attempt fail.
+ * A client that succeeds knows the new version, so its next append takes one round trip. A client that has to
+ * read first would always lose to it. The loser therefore waits briefly and then takes the loglet's turn,
+ * which makes the winner's next attempt fail.
  */
 export class Appender {
   readonly #deps: StoreDeps;
@@ -179,11 +182,11 @@ export class Appender {
   }
 
   /**
-   * Settles a transaction that got no reply. Taking the turn makes it fail if it is still on its way, and the first
-   * chunk then shows whether it succeeded.
+   * Settles a transaction that got no reply. Taking the turn makes it fail if it is still on its way, and the
+   * first chunk then shows whether it succeeded.
    *
-   * If that cannot be determined, the error is thrown. The outcome `unknown` would be wrong here: it promises that the
-   * positions belong to this append, but another client may have taken them.
+   * If that cannot be determined, the error is thrown. The outcome `unknown` would be wrong here: it promises
+   * that the positions belong to this append, but another client may have taken them.
    */
   async #wasStored(
     { store, loglet }: Head,
@@ -208,7 +211,9 @@ export class Appender {
   }
 }
 
-/** A failure before the transaction stores no entry, even if the outcome of a preparatory write is unknown. */
+/**
+ * A failure before the transaction stores no entry, even if the outcome of a preparatory write is unknown.
+ */
 function asNotStored(error: unknown): never {
   if (!isPortError(error, 'outcomeUnknown', 'corrupt')) throw error;
   throw new PortError('unavailable', { subject: error.subject, message: error.detail, cause: error });

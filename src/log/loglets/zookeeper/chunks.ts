@@ -10,9 +10,9 @@ import type { Operation } from '../../zookeeper/operations.ts';
 import type { ZooKeeperSession } from '../../zookeeper/session.ts';
 
 /**
- * Entries are stored in *chunks* of consecutive entries, one znode each. A chunk is a child of the *bucket* of its first
- * position, so no listing grows with the length of the loglet. A chunk has at most as many entries as a bucket has
- * positions, so an entry is always in its own bucket or the previous one.
+ * Entries are stored in *chunks* of consecutive entries, one znode each. A chunk is a child of the *bucket*
+ * of its first position, so no listing grows with the length of the loglet. A chunk has at most as many
+ * entries as a bucket has positions, so an entry is always in its own bucket or the previous one.
  */
 const BUCKET_POSITIONS = 512;
 /** A chunk exceeds this size only if it holds a single entry. */
@@ -29,7 +29,10 @@ export interface Chunk {
   readonly id: string;
   readonly count: number;
   readonly body: Buffer;
-  /** The body is written to separate *parts* before the transaction, because the batch does not fit in one request. */
+  /**
+   * The body is written to separate *parts* before the transaction, because the batch does not fit in one
+   * request.
+   */
   readonly isStaged: boolean;
 }
 
@@ -129,7 +132,10 @@ export class Chunks {
     return operations;
   }
 
-  /** The operations that store the chunks at consecutive positions. Staged chunks must have been staged already. */
+  /**
+   * The operations that store the chunks at consecutive positions. Staged chunks must have been staged
+   * already.
+   */
   place(from: Position, chunks: readonly Chunk[]): Operation[] {
     let position = from;
     return chunks.map(({ id, count, body, isStaged }) => {
@@ -141,7 +147,10 @@ export class Chunks {
     });
   }
 
-  /** Writes the parts of staged chunks. No reader sees them until a transaction places the chunks. It is idempotent. */
+  /**
+   * Writes the parts of staged chunks. No reader sees them until a transaction places the chunks. It is
+   * idempotent.
+   */
   async stage(chunks: readonly Chunk[]): Promise<void> {
     const parts = chunks.flatMap(({ id, body, isStaged }) =>
       this.partPaths({ id, bytes: body.length, isStaged }).map((path, index) => ({
@@ -185,9 +194,9 @@ export class Chunks {
   }
 
   /**
-   * Fetches entries from `from` on, until it has more than `maxBytes` of them or a full batch. The result is complete
-   * below the returned `to`: an entry that it lacks there is missing or damaged. After a repair, chunks may overlap, and
-   * the intact entry is used.
+   * Fetches entries from `from` on, until it has more than `maxBytes` of them or a full batch. The result is
+   * complete below the returned `to`: an entry that it lacks there is missing or damaged. After a repair,
+   * chunks may overlap, and the intact entry is used.
    */
   async fetch(
     { from, to: wanted }: { readonly from: Position; readonly to: Position },

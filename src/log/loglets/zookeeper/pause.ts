@@ -22,9 +22,9 @@ export function findAppendable(view: FetchedView, logletId: LogletId): StoredLog
 }
 
 /**
- * Pauses loglets with a marker in their records (`protocol.md` §10). Every other write to a record removes the marker,
- * so a marker that is still there at the resume proves that nothing was appended. Clocks only limit how long other
- * clients wait for a marker whose owner was killed.
+ * Pauses loglets with a marker in their records (`protocol.md` §10). Every other write to a record removes
+ * the marker, so a marker that is still there at the resume proves that nothing was appended. Clocks only
+ * limit how long other clients wait for a marker whose owner was killed.
  */
 export class Pauses {
   readonly #clock: Clock;

@@ -1,7 +1,10 @@
 import { ensembleRule, isAdmissible } from '../../../core/durability.ts';
 import type { NodesetChoice, NodesetOptions } from '../nodeset.ts';
 
-/** Chooses the ensemble of a ZooKeeper loglet. The ensemble is the loglet's only store, and also its sequencer. */
+/**
+ * Chooses the ensemble of a ZooKeeper loglet. The ensemble is the loglet's only store, and also its
+ * sequencer.
+ */
 export function chooseEnsemble({ candidates, servers, rules }: NodesetOptions): NodesetChoice {
   const ensembles = candidates.filter(
     ({ kind, serverId }) => kind === 'zookeeper' && (servers?.every((id) => id === serverId) ?? true),
@@ -10,7 +13,8 @@ export function chooseEnsemble({ candidates, servers, rules }: NodesetOptions): 
     return {
       choice: 'none',
       problems: [
-        'No ZooKeeper ensemble is configured, reachable and admitted; `vlog-dr doctor` shows which is the case.',
+        'No ZooKeeper ensemble is configured, reachable and admitted; ' +
+          '`vlog-dr doctor` shows which is the case.',
       ],
     };
   const choices = ensembles.map(({ serverId, storeId, location, incarnation }) => ({

@@ -9,12 +9,14 @@ const DELETES_PER_TRANSACTION = 1_000;
 const BUCKETS_AT_A_TIME = 4;
 
 /**
- * Deletes the znodes of a log that its records no longer refer to: trimmed chunks, and everything that belonged to a
- * dropped loglet. It runs after every trim and drop, so it also finishes an earlier sweep that was interrupted.
+ * Deletes the znodes of a log that its records no longer refer to: trimmed chunks, and everything that
+ * belonged to a dropped loglet. It runs after every trim and drop, so it also finishes an earlier sweep that
+ * was interrupted.
  */
 export async function sweep(znodes: Znodes, logId: LogId): Promise<void> {
   const { session } = znodes;
-  // A copy's znode is created together with its record, so a copy that is listed first and then has no record was dropped.
+  // A copy's znode is created together with its record, so a copy that is listed first and then has no record
+  // was dropped.
   for (const copy of await znodes.listCopies(logId)) {
     const stored = await attempt(() => znodes.readLoglet(copy.logletId), 'corrupt');
     if (isPortError(stored)) continue;
@@ -49,7 +51,9 @@ async function deleteCopy(session: Session, copyPath: string): Promise<void> {
   await deleteAll(session, [copyPath]);
 }
 
-/** Deletes the znodes in order. If another sweep deletes one of them first, the others are deleted one by one. */
+/**
+ * Deletes the znodes in order. If another sweep deletes one of them first, the others are deleted one by one.
+ */
 async function deleteAll(session: Session, paths: readonly string[]): Promise<void> {
   for (const group of chunked(paths, DELETES_PER_TRANSACTION)) {
     const deletes = group.map((path) => ({ type: 'delete', path }) as const);

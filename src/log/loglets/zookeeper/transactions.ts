@@ -24,16 +24,16 @@ export interface StoreDeps {
 export type Decide<Reply> = (view: FetchedView) => Promise<Step<Reply>>;
 
 /**
- * The most loglet records that one transaction writes, which keeps it below ZooKeeper's request limit. Only `seal`,
- * `trim`, `pause` and `resume` write several. The first two are idempotent and run again for the rest, and the callers
- * of the others pass no more than this.
+ * The most loglet records that one transaction writes, which keeps it below ZooKeeper's request limit. Only
+ * `seal`, `trim`, `pause` and `resume` write several. The first two are idempotent and run again for the
+ * rest, and the callers of the others pass no more than this.
  */
 export const RECORDS_PER_TRANSACTION = 250;
 
 /**
- * Runs control commands as optimistic transactions: read, decide, and then write in one `multi` that checks the versions
- * of the server record and of every record that it changes. The reply is returned only after that `multi` succeeds,
- * even if it writes nothing, so no command is answered from behind a fence.
+ * Runs control commands as optimistic transactions: read, decide, and then write in one `multi` that checks
+ * the versions of the server record and of every record that it changes. The reply is returned only after
+ * that `multi` succeeds, even if it writes nothing, so no command is answered from behind a fence.
  */
 export class Transactions {
   readonly #deps: StoreDeps;
@@ -46,8 +46,8 @@ export class Transactions {
   }
 
   /**
-   * Commands run one at a time, because they would conflict on the server record. If the ensemble is unreachable, the
-   * waiting commands fail together instead of waiting for one timeout each.
+   * Commands run one at a time, because they would conflict on the server record. If the ensemble is
+   * unreachable, the waiting commands fail together instead of waiting for one timeout each.
    */
   run<Reply>(decide: Decide<Reply>): Promise<Reply> {
     const earlier = this.#failure;
@@ -67,7 +67,8 @@ export class Transactions {
     const deadline = clock.now() + timeoutMs;
     let turns: readonly Operation[] = [];
     for (let conflicts = 0; ; ) {
-      // Taking the turn stops the appenders that won the last attempt. Like any write, it also acts as a sync.
+      // Taking the turn stops the appenders that won the last attempt. Like any write, it also acts as a
+      // sync.
       await (turns.length > 0 ? session.multi(turns) : session.sync());
       const view = new FetchedView(await open());
       const { reply, writes } = await decide(view);
@@ -93,8 +94,8 @@ export class Transactions {
 }
 
 /**
- * Sleeps for a random multiple of the time that the failed write took, so that the delay suits the ensemble's latency.
- * The range doubles with each conflict.
+ * Sleeps for a random multiple of the time that the failed write took, so that the delay suits the ensemble's
+ * latency. The range doubles with each conflict.
  */
 export function backOff(
   { clock, random }: Pick<StoreDeps, 'clock' | 'random'>,
@@ -125,7 +126,9 @@ async function commit(view: FetchedView, writes: readonly Write[], random: Rando
   return (await znodes.session.multi(operations)).ok;
 }
 
-/** A `discard` needs no operation: the sweep finds unreferenced entries by comparing them with the records. */
+/**
+ * A `discard` needs no operation: the sweep finds unreferenced entries by comparing them with the records.
+ */
 function recordOperations(view: FetchedView, write: Write): Operation[] {
   const { znodes } = view.store;
   if (write.write === 'loglet') return logletOperations(view, write.record);

@@ -11,8 +11,8 @@ import type { OpenStore, StoredLoglet, Versioned } from './znodes.ts';
 const LOGLETS_AT_A_TIME = 128;
 
 /**
- * The part of the store that one call needs, fetched in advance because the state machine looks it up synchronously. A
- * look-up of anything that was not fetched is a bug, and throws.
+ * The part of the store that one call needs, fetched in advance because the state machine looks it up
+ * synchronously. A look-up of anything that was not fetched is a bug, and throws.
  */
 export class FetchedView implements View {
   readonly store: OpenStore;
@@ -58,8 +58,8 @@ export class FetchedView implements View {
   }
 
   /**
-   * Fetches entries of a loglet whose record was fetched, in place of any that were fetched before. Returns the position
-   * below which the view is complete.
+   * Fetches entries of a loglet whose record was fetched, in place of any that were fetched before. Returns
+   * the position below which the view is complete.
    */
   async fetchEntries(
     { logletId, from, to }: { readonly logletId: LogletId; readonly from: Position; readonly to: Position },

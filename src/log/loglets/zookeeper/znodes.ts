@@ -22,7 +22,10 @@ export interface Versioned<T> {
   readonly version: number;
 }
 
-/** Marks a loglet as paused. Each client measures `forMs` on its own clock, from when it first sees the marker. */
+/**
+ * Marks a loglet as paused. Each client measures `forMs` on its own clock, from when it first sees the
+ * marker.
+ */
 const pauseSchema = z.strictObject({ id: z.string(), forMs: z.number() });
 export type PauseMarker = z.infer<typeof pauseSchema>;
 
@@ -41,10 +44,10 @@ const rootSchema = z.strictObject({ storeId: storeIdSchema });
 /**
  * The znodes of one store. `docs/formats.md` describes the layout.
  *
- * A znode that is deleted and created again restarts at version 0, so a version check could mistake it for the old one.
- * Two rules prevent that. Every path contains the store id, so nothing that a client remembers matches an ensemble that
- * was wiped and formatted again. And every transaction checks the server record, which changes whenever a loglet is
- * created.
+ * A znode that is deleted and created again restarts at version 0, so a version check could mistake it for
+ * the old one. Two rules prevent that. Every path contains the store id, so nothing that a client remembers
+ * matches an ensemble that was wiped and formatted again. And every transaction checks the server record,
+ * which changes whenever a loglet is created.
  */
 export class Znodes {
   readonly session: Session;
@@ -59,7 +62,10 @@ export class Znodes {
     this.#logletsPath = `${this.serverPath}/loglets`;
   }
 
-  /** Finds the store that the ensemble holds. If it holds none, formats it with the record that `create` returns. */
+  /**
+   * Finds the store that the ensemble holds. If it holds none, formats it with the record that `create`
+   * returns.
+   */
   static async open(session: Session, create: () => ServerRecord): Promise<Znodes> {
     const root = await session.get(ROOT);
     if (root !== undefined) return new Znodes(session, decodeRecord(ROOT, root.data, rootSchema).storeId);
@@ -98,8 +104,8 @@ export class Znodes {
   }
 
   /**
-   * Advances the turn, so that every append that was prepared before this write fails, even one that is still in
-   * flight. The write checks no version, so a busy appender cannot starve it.
+   * Advances the turn, so that every append that was prepared before this write fails, even one that is still
+   * in flight. The write checks no version, so a busy appender cannot starve it.
    */
   takeTurn(copy: CopyRef): Operation {
     return { type: 'set', path: this.copyPath(copy), data: new Uint8Array() };
@@ -137,7 +143,10 @@ export class Znodes {
     return ((await this.session.children(this.logsPath)) ?? []).sort() as LogId[];
   }
 
-  /** Lists a log's copies in the order of their loglet ids. It includes dropped ones whose entries still exist. */
+  /**
+   * Lists a log's copies in the order of their loglet ids. It includes dropped ones whose entries still
+   * exist.
+   */
   async listCopies(logId: LogId): Promise<CopyRef[]> {
     const names = (await this.session.children(this.logPath(logId))) ?? [];
     return names.sort().flatMap((name) => {
@@ -146,7 +155,10 @@ export class Znodes {
     });
   }
 
-  /** Throws unless the store still exists. Otherwise, a wipe during a long read would look like missing loglets. */
+  /**
+   * Throws unless the store still exists. Otherwise, a wipe during a long read would look like missing
+   * loglets.
+   */
   async assertPresent(): Promise<void> {
     if ((await this.session.stat(this.serverPath)) !== undefined) return;
     throw new PortError('unavailable', {
@@ -161,7 +173,9 @@ export class Znodes {
   }
 }
 
-/** A store and its server record. The record must be read before anything else that a transaction relies on. */
+/**
+ * A store and its server record. The record must be read before anything else that a transaction relies on.
+ */
 export interface OpenStore {
   readonly znodes: Znodes;
   readonly server: Versioned<ServerRecord>;

@@ -49,9 +49,9 @@ export interface ZooKeeperStoreOptions extends Omit<StoreDeps, 'open'> {
 const READ_BYTES = LIMITS.batchBytes / 4;
 
 /**
- * A ZooKeeper ensemble as one store of the cluster (`protocol.md` §11). No server process runs the state machine of a
- * LogServer here, so every client runs it over the znodes. An empty ensemble is formatted on first contact, and must
- * then be admitted like any new disk.
+ * A ZooKeeper ensemble as one store of the cluster (`protocol.md` §11). No server process runs the state
+ * machine of a LogServer here, so every client runs it over the znodes. An empty ensemble is formatted on
+ * first contact, and must then be admitted like any new disk.
  */
 export class ZooKeeperStore extends MachineServer implements LogServer {
   readonly serverId: ServerId;

@@ -34,9 +34,9 @@ interface Probe {
 type Values = (KeyValue | undefined)[];
 
 /**
- * Merges concurrent calls for different registers into one etcd transaction. If etcd rejects a merged transaction, its
- * calls are sent separately, so that each gets its own outcome. Nested transactions would avoid that second step, but
- * etcd does not charge their puts to its quota.
+ * Merges concurrent calls for different registers into one etcd transaction. If etcd rejects a merged
+ * transaction, its calls are sent separately, so that each gets its own outcome. Nested transactions would
+ * avoid that second step, but etcd does not charge their puts to its quota.
  */
 export class EtcdBatches {
   readonly #gateway: EtcdGateway;
@@ -56,9 +56,9 @@ export class EtcdBatches {
       ),
   );
   /**
-   * Commits a write through the majority. It requires permission to write `key`, but does not change it. The comparison
-   * is never true, but etcd charges the larger branch of a transaction to its quota, so the probe fails if a value of
-   * `sizeBytes` would not fit.
+   * Commits a write through the majority. It requires permission to write `key`, but does not change it. The
+   * comparison is never true, but etcd charges the larger branch of a transaction to its quota, so the probe
+   * fails if a value of `sizeBytes` would not fit.
    */
   readonly probe = merged<Probe, true>(
     (probes) => this.#probe(probes),
@@ -112,7 +112,10 @@ export function put(key: string, value: string): Operation {
   return { request_put: { key: encodeText(key), value: encodeText(value) } };
 }
 
-/** Batches the calls of one kind. For several items, `send` may return `undefined` to have them sent separately. */
+/**
+ * Batches the calls of one kind. For several items, `send` may return `undefined` to have them sent
+ * separately.
+ */
 function merged<Item, Result>(
   send: (items: readonly Item[]) => Promise<Result[] | undefined>,
   weigh: (item: Item) => number,
@@ -125,9 +128,9 @@ function merged<Item, Result>(
 }
 
 /**
- * Ignores an error response that had no effect, because etcd may have rejected only one of the merged calls, or the
- * number of calls. An error with a `cause` is a network failure and is rethrown, because separate requests would fail
- * too.
+ * Ignores an error response that had no effect, because etcd may have rejected only one of the merged calls,
+ * or the number of calls. An error with a `cause` is a network failure and is rethrown, because separate
+ * requests would fail too.
  */
 function ignoreRejection(error: unknown): undefined {
   if (!(error instanceof EtcdError && error.effect === 'notDone' && error.cause === undefined)) throw error;

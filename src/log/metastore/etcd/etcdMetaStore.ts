@@ -17,7 +17,10 @@ import { checkHealth } from './health.ts';
 import { EtcdRegisters, type Written } from './registers.ts';
 
 export interface EtcdMetaStoreOptions extends GatewayOptions {
-  /** Every key starts with this prefix and a slash. The prefix must start with a slash and must not end with one. */
+  /**
+   * Every key starts with this prefix and a slash. The prefix must start with a slash and must not end with
+   * one.
+   */
   readonly prefix: string;
   readonly clusterId?: ClusterId;
 }
@@ -77,14 +80,15 @@ export class EtcdMetaStore implements MetaStore {
   }
 
   /**
-   * Also checks that the chain can still grow, so that a log is not sealed and then left without room for its next
-   * segment.
+   * Also checks that the chain can still grow, so that a log is not sealed and then left without room for its
+   * next segment.
    */
   proveWritable(logId: LogId, planned?: Chain): Promise<void> {
     return translated(`prove writable ${logId}`, async () => {
       const { written, cluster } = await this.#registers.readForChange(logId);
       this.#registers.checkCluster(cluster);
-      // Measure the value that this version would write. An earlier release may have stored a much larger one.
+      // Measure the value that this version would write. An earlier release may have stored a much larger
+      // one.
       const chain = planned ?? this.#registers.decodeIntact(logId, written);
       if (chain !== undefined) assertRoom(chain, this.#limit, 'The register was not changed.');
       const sizeBytes = chain === undefined ? 0 : Buffer.byteLength(encodeWithin(this.#limit, logId, chain));
@@ -129,8 +133,9 @@ export class EtcdMetaStore implements MetaStore {
 }
 
 /**
- * The revisions of the values that were written after `after`, oldest first. The search runs backwards from the newest
- * value, because etcd may have been restored from an older state and then reuses revisions for other values.
+ * The revisions of the values that were written after `after`, oldest first. The search runs backwards from
+ * the newest value, because etcd may have been restored from an older state and then reuses revisions for
+ * other values.
  */
 async function revisionsAfter(
   registers: EtcdRegisters,
@@ -150,18 +155,20 @@ async function revisionsAfter(
 }
 
 /**
- * Another client may rewrite the same value, or write the cluster's first register. Neither is a conflict, so a few
- * retries suffice.
+ * Another client may rewrite the same value, or write the cluster's first register. Neither is a conflict, so
+ * a few retries suffice.
  */
 const TRIES = 8;
 
 /**
  *   1. Read the register. If it does not hold the expected value, report a conflict and send nothing.
- *   2. Send the transaction once. It compares both revision and value, so it can replace only the value that was read.
- *   3. If the comparison fails, read again. The same value at another revision is not a conflict, so retry with that
- *      revision.
- *   4. If there is no response, inspect the writes since the read. Only our value, or another client's later value in
- *      its place, settles the outcome. An unchanged register proves nothing, because a delayed write may still arrive.
+ *   2. Send the transaction once. It compares both revision and value, so it can replace only the value that
+ *      was read.
+ *   3. If the comparison fails, read again. The same value at another revision is not a conflict, so retry
+ *      with that revision.
+ *   4. If there is no response, inspect the writes since the read. Only our value, or another client's later
+ *      value in its place, settles the outcome. An unchanged register proves nothing, because a delayed write
+ *      may still arrive.
  */
 async function compareAndSet(
   registers: EtcdRegisters,
@@ -193,8 +200,8 @@ async function compareAndSet(
 }
 
 /**
- * Returns `'ours'` if our value was written, the newest value if another write won, or `undefined` if the outcome
- * cannot be determined.
+ * Returns `'ours'` if our value was written, the newest value if another write won, or `undefined` if the
+ * outcome cannot be determined.
  */
 async function writtenSince(
   registers: EtcdRegisters,

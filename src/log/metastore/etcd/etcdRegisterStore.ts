@@ -32,19 +32,25 @@ const PAGE = 5_000;
 /** By default etcd allows 128 operations in a transaction. Writing a register takes two. */
 const READ_AT_ONCE = 128;
 const FILL_AT_ONCE = 64;
-/** An upper bound for the encoding of one register's comparison and two puts, apart from its name and value. */
+/**
+ * An upper bound for the encoding of one register's comparison and two puts, apart from its name and value.
+ */
 const OVERHEAD_BYTES = 512;
 
 /**
- * Each register has a second key that holds its version as four little-endian bytes. One transaction writes both keys.
+ * Each register has a second key that holds its version as four little-endian bytes. One transaction writes
+ * both keys.
  */
 const VERSION_SUFFIX = '::version';
-/** The key that is written to prove that a majority accepts writes. It has no version key, so it is not a register. */
+/**
+ * The key that is written to prove that a majority accepts writes. It has no version key, so it is not a
+ * register.
+ */
 const PROBE = 'vlog-dr::probe';
 
 /**
- * The registers of an engine that stores them in its own etcd, without a prefix. Each register is a value key and a
- * version key.
+ * The registers of an engine that stores them in its own etcd, without a prefix. Each register is a value key
+ * and a version key.
  */
 export class EtcdRegisterStore implements RegisterStore {
   readonly description;
@@ -119,7 +125,8 @@ export class EtcdRegisterStore implements RegisterStore {
 
   async proveWritable(): Promise<void> {
     const key = encodeText(PROBE);
-    // The comparison is never true, so the transaction writes the probe key through a majority and changes no register.
+    // The comparison is never true, so the transaction writes the probe key through a majority and changes no
+    // register.
     const compare: Compare[] = [{ key, target: 'VERSION', result: 'LESS', version: '0' }];
     await this.#change('prove writable', compare, [], [put(PROBE, 'a probe')]);
   }
@@ -205,7 +212,9 @@ function versionBytes(version: number): string {
   return buffer.toString('base64');
 }
 
-/** Takes the next registers that fit in one transaction, within etcd's limits on both operations and bytes. */
+/**
+ * Takes the next registers that fit in one transaction, within etcd's limits on both operations and bytes.
+ */
 function takeTransaction<T extends readonly [string, RegisterValue]>(registers: T[], maxBytes: number): T[] {
   let used = 0;
   return takeBatch(registers, ([key, { bytes: value }], index) => {

@@ -3,8 +3,8 @@ import { DrError, PortError, type PortFailure } from '../../../core/errors.ts';
 import { errorCodes, NOT_SENT, tlsFailure } from '../../../system/network.ts';
 
 /**
- * The failure of one request to one member. The effect `notDone` means that etcd certainly did nothing, because the
- * request was not sent or was refused. `lost` means that etcd may have executed it, or still may.
+ * The failure of one request to one member. The effect `notDone` means that etcd certainly did nothing,
+ * because the request was not sent or was refused. `lost` means that etcd may have executed it, or still may.
  */
 export class EtcdError extends Error {
   readonly effect: 'notDone' | 'lost';
@@ -28,7 +28,9 @@ type Reason =
   | 'full'
   | 'noGateway';
 
-/** Known etcd error messages. They are matched by text, whichever status a given etcd version sends with them. */
+/**
+ * Known etcd error messages. They are matched by text, whichever status a given etcd version sends with them.
+ */
 const SAID: readonly (readonly [RegExp, Reason])[] = [
   [/invalid auth token|revision (in header|of auth store) is old/, 'tokenExpired'],
   [/permission denied|user name|invalid user|authentication|role name/, 'denied'],
@@ -39,17 +41,22 @@ const SAID: readonly (readonly [RegExp, Reason])[] = [
   [/too many requests|future revision/, 'unreachable'],
 ];
 
-/** Errors from a member that has no leader. It may already have forwarded the change to the previous leader. */
+/**
+ * Errors from a member that has no leader. It may already have forwarded the change to the previous leader.
+ */
 const WITHOUT_LEADER = /no leader|leader changed|leader failure/;
 
 const MEANING: Partial<Record<Reason, string>> = {
-  full: 'the database is full, and accepts no writes until it is compacted, defragmented, and its NOSPACE alarm is disarmed',
+  full:
+    'the database is full, and accepts no writes until it is compacted, defragmented, ' +
+    'and its NOSPACE alarm is disarmed',
   learner: 'this member has no vote, and serves no clients until it is promoted',
   noGateway: 'this address is not an etcd of version 3.4 or later, or its JSON gateway is disabled',
 };
 
 const COMMON_NAME =
-  'if authentication is enabled, the JSON gateway refuses client certificates that have a common name. Use a certificate without a CN, and set `username` and `passwordFile`';
+  'if authentication is enabled, the JSON gateway refuses client certificates that have a common name. ' +
+  'Use a certificate without a CN, and set `username` and `passwordFile`';
 
 /** Classifies an error response. Only a known kind of refusal guarantees that etcd did nothing. */
 export function refusal(status: number, message: string): EtcdError {
@@ -84,7 +91,9 @@ export function noAnswer(endpoint: string, error: unknown, certificate?: string)
   const expiry = certificate === undefined ? undefined : expiredAt(certificate);
   // A server that rejects our certificate closes the connection without giving a reason.
   if (expiry !== undefined && codes.includes('UND_ERR_SOCKET')) {
-    const why = `the client certificate expired on ${expiry}, according to this machine's clock: renew it, or correct the clock`;
+    const why =
+      `the client certificate expired on ${expiry}, according to this machine's clock: ` +
+      'renew it, or correct the clock';
     return new EtcdError('lost', 'denied', `${message} (${why})`, error);
   }
   const hint =
@@ -100,8 +109,8 @@ function expiredAt(certificate: string): string | undefined {
 }
 
 /**
- * Converts an `EtcdError` into a `PortError` at the driver's boundary. `changes` means that a lost request may have
- * changed a register, and that reading it back did not settle the outcome.
+ * Converts an `EtcdError` into a `PortError` at the driver's boundary. `changes` means that a lost request
+ * may have changed a register, and that reading it back did not settle the outcome.
  */
 export function translate(subject: string, error: unknown, changes = false): unknown {
   if (error instanceof PortError || error instanceof DrError || !(error instanceof EtcdError)) return error;

@@ -30,7 +30,8 @@ const REPLY_BYTES = 256 * 1024 * 1024;
 const ELECTION_PAUSE_MS = 100;
 
 /**
- * A client for etcd's JSON gateway at several endpoints. It throws `EtcdError`, and fails over only if that is safe.
+ * A client for etcd's JSON gateway at several endpoints. It throws `EtcdError`, and fails over only if that
+ * is safe.
  */
 export class EtcdGateway {
   readonly #options: GatewayOptions;
@@ -48,8 +49,8 @@ export class EtcdGateway {
     this.#options = options;
     const { requestTimeoutMs, tls } = options;
     this.#agent = new Agent({
-      // Shorter than the request timeout, so that a failed connect is reported as such. It proves that nothing was
-      // sent.
+      // Shorter than the request timeout, so that a failed connect is reported as such. It proves that
+      // nothing was sent.
       connect: { timeout: Math.ceil(requestTimeoutMs / 2), ...tls },
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
@@ -77,8 +78,8 @@ export class EtcdGateway {
   }
 
   /**
-   * Reads are safe to repeat, so this tries the members until one answers. If they report that there is no leader, an
-   * election is in progress, and the read is retried for up to one request timeout.
+   * Reads are safe to repeat, so this tries the members until one answers. If they report that there is no
+   * leader, an election is in progress, and the read is retried for up to one request timeout.
    */
   async read<Request, Reply>(call: Call<Request, Reply>, request: NoInfer<Request>): Promise<Reply> {
     const ask = (): Promise<Reply> =>
@@ -92,8 +93,8 @@ export class EtcdGateway {
     } catch (error) {
       if (!isElecting(error)) throw error;
     }
-    // The timeout starts at the first such response: etcd holds a read during an election, and rejects it once there is
-    // a new leader.
+    // The timeout starts at the first such response: etcd holds a read during an election, and rejects it
+    // once there is a new leader.
     const schedule = { forMs: this.#options.requestTimeoutMs, everyMs: ELECTION_PAUSE_MS };
     return await retry(systemClock, schedule, ask, isElecting);
   }
@@ -108,8 +109,8 @@ export class EtcdGateway {
   }
 
   /**
-   * Throws if any configured member lacks room for `sizeBytes`. The member that receives a write checks only its own quota. Another
-   * member that is full then raises the alarm, and the next write fails.
+   * Throws if any configured member lacks room for `sizeBytes`. The member that receives a write checks only
+   * its own quota. Another member that is full then raises the alarm, and the next write fails.
    */
   async assertRoomFor(sizeBytes: number): Promise<void> {
     await this.#splitGuard.assertOneCluster();
@@ -124,7 +125,9 @@ export class EtcdGateway {
     await Promise.all(checks);
   }
 
-  /** A member's database quota in bytes, or 0 if it is unknown. Before etcd 3.6, only its metrics contain it. */
+  /**
+   * A member's database quota in bytes, or 0 if it is unknown. Before etcd 3.6, only its metrics contain it.
+   */
   async readQuota(endpoint: string): Promise<bigint> {
     const signal = AbortSignal.timeout(this.#options.requestTimeoutMs);
     const metrics = await this.#agent
@@ -157,8 +160,8 @@ export class EtcdGateway {
         this.#preferred = (place + 1) % endpoints.length;
         if (!mayGoOn(error)) throw error;
         if (failure === undefined || failure.reason === 'learner' || isSpecific(error)) failure = error;
-        // Ask the remaining endpoints concurrently, because each could cost another timeout. None can be skipped: etcd
-        // may have members that are not configured.
+        // Ask the remaining endpoints concurrently, because each could cost another timeout. None can be
+        // skipped: etcd may have members that are not configured.
         if (error.effect === 'lost')
           return await this.#askRemaining(attempt, {
             from: place + 1,
@@ -170,7 +173,9 @@ export class EtcdGateway {
     throw failure ?? new EtcdError('notDone', 'unreachable', 'no endpoint is configured');
   }
 
-  /** Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. It is used only for reads. */
+  /**
+   * Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. It is used only for reads.
+   */
   async #askRemaining<T>(
     attempt: (endpoint: string) => Promise<T>,
     { from, to, failure }: { readonly from: number; readonly to: number; readonly failure: EtcdError },
@@ -206,7 +211,8 @@ export class EtcdGateway {
     try {
       return await this.#post(endpoint, call, body, token);
     } catch (error) {
-      // Renew an expired token once. etcd refused the request that carried it, so that request is safe to send again.
+      // Renew an expired token once. etcd refused the request that carried it, so that request is safe to
+      // send again.
       if (token === undefined || !(error instanceof EtcdError) || error.reason !== 'tokenExpired')
         throw error;
       this.#token = undefined;
@@ -225,7 +231,8 @@ export class EtcdGateway {
     } catch (error) {
       if (this.#token === token) this.#token = undefined;
       if (!(error instanceof EtcdError)) throw error;
-      // A learner or a dead member issues no token. That says nothing about the member that this request is for.
+      // A learner or a dead member issues no token. That says nothing about the member that this request is
+      // for.
       if (token.issuer !== endpoint && !isSpecific(error)) return await this.#currentToken(endpoint);
       // Whatever happened to the authentication, the request that needed the token was not sent.
       throw new EtcdError('notDone', error.reason, error.message, error);
@@ -268,9 +275,9 @@ function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
 }
 
 /**
- * The schemas of etcd's JSON gateway (3.4 and later) follow. etcd silently ignores unknown fields and reads an absent
- * number as zero, so a misspelt `mod_revision` in a comparison means "must not exist" and can succeed. Every request is
- * therefore validated strictly before it is sent.
+ * The schemas of etcd's JSON gateway (3.4 and later) follow. etcd silently ignores unknown fields and reads
+ * an absent number as zero, so a misspelt `mod_revision` in a comparison means "must not exist" and can
+ * succeed. Every request is therefore validated strictly before it is sent.
  */
 const base64 = z.string().regex(/^[A-Za-z0-9+/]+={0,2}$/, 'base64');
 const int64 = z.string().regex(/^(0|[1-9][0-9]{0,18})$/, 'a whole number as text');

@@ -14,7 +14,9 @@ interface Answer extends Omit<Member, 'id'> {
   readonly detail: string;
 }
 
-/** Asks every member that etcd or the configuration names, and checks whether a linearizable read succeeds. */
+/**
+ * Asks every member that etcd or the configuration names, and checks whether a linearizable read succeeds.
+ */
 export async function checkHealth(
   gateway: EtcdGateway,
   endpoints: readonly string[],
@@ -101,7 +103,10 @@ async function ask(gateway: EtcdGateway, endpoint: string): Promise<Answer> {
   }
 }
 
-/** etcd refuses writes once its database reaches the quota, however much room its disk has. A quota of 0 is unknown. */
+/**
+ * etcd refuses writes once its database reaches the quota, however much room its disk has. A quota of 0 is
+ * unknown.
+ */
 function roomOf({ errors, dbSize }: Status, quota: bigint): Room | undefined {
   if (errors.some((alarm) => alarm.includes('NOSPACE'))) return 'none';
   if (quota === 0n) return undefined;

@@ -10,8 +10,8 @@ import { type Compare, type EtcdGateway, encodeText, type KeyValue } from './gat
 const PAGE = 5_000;
 
 /**
- * One value of a register's key. `place` is the etcd revision that wrote it, and `count` is the number of writes to the
- * key up to then.
+ * One value of a register's key. `place` is the etcd revision that wrote it, and `count` is the number of
+ * writes to the key up to then.
  */
 export interface Written {
   readonly place: bigint;
@@ -41,8 +41,8 @@ function keysUnder(prefix: string) {
 }
 
 /**
- * Accesses the keys of one cluster's registers. Reads are linearizable. Throws `EtcdError` if a request fails, and
- * other errors if a value is invalid.
+ * Accesses the keys of one cluster's registers. Reads are linearizable. Throws `EtcdError` if a request
+ * fails, and other errors if a value is invalid.
  */
 export class EtcdRegisters extends RegisterCodec<Written> {
   readonly keys: Keys;
@@ -60,8 +60,8 @@ export class EtcdRegisters extends RegisterCodec<Written> {
   }
 
   /**
-   * Reads the register, at revision `at` if given. Throws with the reason `compacted` if etcd no longer has that
-   * revision.
+   * Reads the register, at revision `at` if given. Throws with the reason `compacted` if etcd no longer has
+   * that revision.
    */
   async read(logId: LogId, at?: bigint): Promise<Written | undefined> {
     const key = this.keys.register(logId);
@@ -87,7 +87,10 @@ export class EtcdRegisters extends RegisterCodec<Written> {
     }
   }
 
-  /** Reads the register, its identity key and the cluster key at one revision, as the basis of a compare-and-set. */
+  /**
+   * Reads the register, its identity key and the cluster key at one revision, as the basis of a
+   * compare-and-set.
+   */
   async readForChange(logId: LogId): Promise<Before> {
     const keys = [this.keys.register(logId), this.keys.identity(logId), this.keys.cluster];
     const [register, identity, cluster] = await this.#batches.read(keys);
@@ -95,9 +98,10 @@ export class EtcdRegisters extends RegisterCodec<Written> {
   }
 
   /**
-   * Writes the value if and only if none of the keys in `before` has changed, and returns whether it did. Comparing the
-   * revision is not enough, because after a forced new cluster the same revision can belong to another value. The
-   * content is compared through the small identity key, so that the request does not carry two chains.
+   * Writes the value if and only if none of the keys in `before` has changed, and returns whether it did.
+   * Comparing the revision is not enough, because after a forced new cluster the same revision can belong to
+   * another value. The content is compared through the small identity key, so that the request does not carry
+   * two chains.
    */
   async change(before: Before, chain: Chain, text: string): Promise<boolean> {
     if (before.cluster !== undefined) return await this.#change(before, chain, text);
@@ -162,7 +166,8 @@ export class EtcdRegisters extends RegisterCodec<Written> {
   }
 
   /**
-   * Checks the cluster key, which was written with the first register and names the cluster that owns the registers.
+   * Checks the cluster key, which was written with the first register and names the cluster that owns the
+   * registers.
    */
   async assertOurs(): Promise<void> {
     const { kvs } = await this.#gateway.read(RANGE, { key: encodeText(this.keys.cluster) });

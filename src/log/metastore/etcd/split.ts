@@ -2,20 +2,27 @@ import { DrError } from '../../../core/errors.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import { systemClock } from '../../../system/machine.ts';
 
-/** After the first answer, slower endpoints get this long. A hung member must not delay every write by a full timeout. */
+/**
+ * After the first answer, slower endpoints get this long. A hung member must not delay every write by a full
+ * timeout.
+ */
 const GRACE_MS = 300;
-/** One check covers the writes that follow it immediately, such as those of a thousand logs in one recovery. */
+/**
+ * One check covers the writes that follow it immediately, such as those of a thousand logs in one recovery.
+ */
 const VALID_MS = 1_000;
 
 /**
- * Refuses writes while the endpoints belong to different etcd clusters, for example after one member was restored from a snapshot by
- * itself. Each client would write to whichever cluster it happened to ask.
+ * Refuses writes while the endpoints belong to different etcd clusters, for example after one member was
+ * restored from a snapshot by itself. Each client would write to whichever cluster it happened to ask.
  */
 export class SplitGuard {
   readonly #product: string;
   readonly #endpoints: readonly string[];
   readonly #readClusterId: (endpoint: string) => Promise<string>;
-  /** The last answer of each endpoint. An answer that misses the grace period still counts for the next check. */
+  /**
+   * The last answer of each endpoint. An answer that misses the grace period still counts for the next check.
+   */
   readonly #clusterIds = new Map<string, string>();
   #check: Promise<void> | undefined;
   #validUntil = 0;
@@ -43,7 +50,9 @@ export class SplitGuard {
     if (new Set(this.#clusterIds.values()).size <= 1) return;
     const found = [...this.#clusterIds].sort().map(([endpoint, id]) => `${endpoint} is in cluster ${id}`);
     throw new DrError('E_METASTORE_SPLIT', {
-      message: `The MetaStore's endpoints belong to different ${this.#product} clusters: ${found.join(', ')}. Nothing was written to any of them.`,
+      message:
+        `The MetaStore's endpoints belong to different ${this.#product} clusters: ${found.join(', ')}. ` +
+        'Nothing was written to any of them.',
       context: { clusters: Object.fromEntries(this.#clusterIds) },
     });
   }

@@ -6,19 +6,21 @@ import { holds } from '../sameCluster.ts';
 import { newReceipt, PATHS, type Receipt, type ZooKeeperRegisters } from './registers.ts';
 
 /**
- * A transaction can be rejected although the register still holds the expected value, for example if another client
- * rewrote the same value. That is not a conflict, and a few more attempts suffice.
+ * A transaction can be rejected although the register still holds the expected value, for example if another
+ * client rewrote the same value. That is not a conflict, and a few more attempts suffice.
  */
 const TRIES = 8;
 
 /**
- *   1. Read the register's receipts, and then its value. If that is not the expected value, report a conflict.
- *   2. Send one transaction. It sets the value if the znode has the version that was read, and if the newest receipt
- *      that was read still exists. The version alone is not enough: it restarts at 0 if the znode is deleted and
- *      created again, and it can recur in an ensemble that was restored from an old copy.
+ *   1. Read the register's receipts, and then its value. If that is not the expected value, report a
+ *      conflict.
+ *   2. Send one transaction. It sets the value if the znode has the version that was read, and if the newest
+ *      receipt that was read still exists. The version alone is not enough: it restarts at 0 if the znode is
+ *      deleted and created again, and it can recur in an ensemble that was restored from an old copy.
  *   3. If ZooKeeper rejects the transaction, nothing was written. Start again.
- *   4. If there is no reply, look for the receipt of this version. Ours means success, and another writer's means that
- *      ours can no longer be applied. An unchanged register proves nothing, because a delayed write may still arrive.
+ *   4. If there is no reply, look for the receipt of this version. Ours means success, and another writer's
+ *      means that ours can no longer be applied. An unchanged register proves nothing, because a delayed
+ *      write may still arrive.
  */
 export async function compareAndSet(
   registers: ZooKeeperRegisters,
@@ -108,7 +110,9 @@ async function completeHistory(
   if (stat?.dataLength === 0) await registers.writeCopy(receipt, current);
 }
 
-/** Runs a write that changes no register. Even without a reply, the caller's own operation has had no effect. */
+/**
+ * Runs a write that changes no register. Even without a reply, the caller's own operation has had no effect.
+ */
 export async function prepare<T>(write: () => Promise<T>): Promise<T> {
   try {
     return await write();

@@ -22,8 +22,8 @@ export async function checkHealth(
 }
 
 /**
- * ZooKeeper has no cluster id. However, a standalone server shares its data with no other server, so it is a cluster
- * of its own. That happens if an operator restarts the survivor of an ensemble without its peers.
+ * ZooKeeper has no cluster id. However, a standalone server shares its data with no other server, so it is a
+ * cluster of its own. That happens if an operator restarts the survivor of an ensemble without its peers.
  */
 export function identifyCluster(server: ZooKeeperServer, status: ServerStatus): string | undefined {
   if (status.state !== 'serving') return undefined;

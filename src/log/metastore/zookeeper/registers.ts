@@ -18,11 +18,14 @@ export const PATHS = {
 } as const;
 
 /**
- * A child of a register. Each write creates one, with a name that is never used again. A receipt has three purposes:
+ * A child of a register. Each write creates one, with a name that is never used again. A receipt has three
+ * purposes:
  *
- * - While it exists, the register has not been deleted, because ZooKeeper deletes only znodes without children.
+ * - While it exists, the register has not been deleted, because ZooKeeper deletes only znodes without
+ *   children.
  * - It shows whether a write that got no reply was applied.
- * - Once the write is known to be committed, the receipt gets a copy of the value. These copies are the history.
+ * - Once the write is known to be committed, the receipt gets a copy of the value. These copies are the
+ *   history.
  */
 export interface Receipt {
   readonly name: string;
@@ -66,7 +69,9 @@ export class ZooKeeperRegisters extends RegisterCodec<Pick<Stored, 'text'>> {
       .map((name) => ({ name, version: Number(name.slice(0, 10)) }));
   }
 
-  /** Returns the copy in a receipt, or `undefined` if it was not written yet, is damaged, or has been pruned. */
+  /**
+   * Returns the copy in a receipt, or `undefined` if it was not written yet, is damaged, or has been pruned.
+   */
   async readCopy(logId: LogId, receipt: Receipt): Promise<Chain | undefined> {
     const found = await this.session.get(PATHS.receipt(logId, receipt));
     return this.decodeIntact(logId, found?.data.length ? { text: found.data.toString() } : undefined);
@@ -92,7 +97,9 @@ export class ZooKeeperRegisters extends RegisterCodec<Pick<Stored, 'text'>> {
       if (parsed.success) return parsed.data;
       throw new PortError('corrupt', {
         subject: 'zookeeper list',
-        message: `${JSON.stringify(name)} in ${this.#describe(PATHS.logs)} is not a register, so another application is writing under this path`,
+        message:
+          `${JSON.stringify(name)} in ${this.#describe(PATHS.logs)} is not a register, ` +
+          'so another application is writing under this path',
       });
     });
   }

@@ -4,12 +4,12 @@ import type { Operation } from '../../zookeeper/operations.ts';
 import { PATHS, type ZooKeeperRegisters } from './registers.ts';
 
 /**
- * Undoes the last write of each register unless it is known to be committed, and returns the affected logs. Use it only
- * on a private copy of one member's data.
+ * Undoes the last write of each register unless it is known to be committed, and returns the affected logs.
+ * Use it only on a private copy of one member's data.
  *
- * A member logs a proposal before it is committed, and a server that starts on a copy applies the whole log. The lost
- * majority may have discarded such a proposal and installed another chain instead. A value that the register never
- * held must not become evidence, whereas an older value is merely stale.
+ * A member logs a proposal before it is committed, and a server that starts on a copy applies the whole log.
+ * The lost majority may have discarded such a proposal and installed another chain instead. A value that the
+ * register never held must not become evidence, whereas an older value is merely stale.
  */
 export async function dropUnconfirmedWrites(
   registers: ZooKeeperRegisters,

@@ -20,7 +20,10 @@ export interface ZooKeeperMetaStoreOptions extends SessionOptions {
 const AROUND_BYTES = 15 * 1024;
 /** A probe exceeds the current value by this much, to cover the next segment and the rest of the request. */
 const PROBE_MARGIN_BYTES = 16 * 1024;
-/** This znode does not exist and no znode has this version, so ZooKeeper rejects a transaction with this check. */
+/**
+ * This znode does not exist and no znode has this version, so ZooKeeper rejects a transaction with this
+ * check.
+ */
 const FAILING_CHECK: Operation = { type: 'check', path: '/never-created', version: -2 };
 
 /** Registers in ZooKeeper: one znode for each log. See docs/formats.md. */
@@ -63,8 +66,9 @@ export class ZooKeeperMetaStore implements MetaStore {
   }
 
   /**
-   * Marks are only hints, so they are read without `sync`. Otherwise an idle follower would write to the transaction
-   * log of every member several times a second. If no register was written, this takes one request.
+   * Marks are only hints, so they are read without `sync`. Otherwise an idle follower would write to the
+   * transaction log of every member several times a second. If no register was written, this takes one
+   * request.
    */
   async marks(): Promise<ReadonlyMap<LogId, string>> {
     const parent = await this.#session.stat(PATHS.logs);
@@ -103,8 +107,8 @@ export class ZooKeeperMetaStore implements MetaStore {
     if (stored === undefined) await prepare(() => this.#session.ensurePath(PATHS.logs));
     const probe = (bytes: number): Promise<void> => this.#probe(logId, stored !== undefined, bytes);
     const fullBytes = Math.min(sizeBytes + PROBE_MARGIN_BYTES, this.#limit.bytes);
-    // A server neither reports its limit nor rejects a larger request. It drops the connection, so the limit shows as
-    // a connection that survives small requests and repeatedly fails on large ones.
+    // A server neither reports its limit nor rejects a larger request. It drops the connection, so the limit
+    // shows as a connection that survives small requests and repeatedly fails on large ones.
     for (let drops = 0; isPortError(await attempt(() => probe(fullBytes), 'outcomeUnknown')); drops += 1) {
       await prepare(() => probe(0));
       if (drops > 0)
@@ -147,7 +151,10 @@ export class ZooKeeperMetaStore implements MetaStore {
     await this.#session.close();
   }
 
-  /** Sends a write that passes the size limit, the ACL and the quorum, and is then rejected, so that it changes nothing. */
+  /**
+   * Sends a write that passes the size limit, the ACL and the quorum, and is then rejected, so that it
+   * changes nothing.
+   */
   async #probe(logId: LogId, exists: boolean, bytes: number): Promise<void> {
     const write: Operation = {
       type: exists ? 'set' : 'create',

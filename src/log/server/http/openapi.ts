@@ -81,7 +81,8 @@ const lines = (schema: z.ZodType) => ({ 'application/x-ndjson': schema });
 
 /** The endpoints that are not in `JSON_CALLS`, keyed by their operation ids in the document. */
 export const ENDPOINTS = {
-  // Sent by sequencers, which run inside servers: a client that could call it could forge acknowledged entries.
+  // Sent by sequencers, which run inside servers: a client that could call it could forge acknowledged
+  // entries.
   store: {
     url: '/v1/loglets/:logletId/store',
     role: 'operate',
@@ -171,7 +172,9 @@ export function openApiDocument(): object {
   });
   const batches = BATCH_CALLS.map((id) => {
     const { role, body } = JSON_CALLS[id];
-    const summary = `Several \`${id}\` calls. Each line of the response has the status and the body of one call, in order.`;
+    const summary =
+      `Several \`${id}\` calls. ` +
+      'Each line of the response has the status and the body of one call, in order.';
     const calls = z.strictObject({ calls: z.array(body).min(1).max(CALLS_PER_BATCH) });
     const endpoint = {
       url: `/v1/batch/${id}`,

@@ -6,8 +6,8 @@ import type { InventoryRequest } from '../../wire/inventory/format.ts';
 import type { LogServerNode } from '../node.ts';
 
 /**
- * The number of items between two writes. It counts items and not bytes, because a known page is small on the wire and
- * still takes time to read.
+ * The number of items between two writes. It counts items and not bytes, because a known page is small on the
+ * wire and still takes time to read.
  */
 const ITEMS_PER_CHUNK = 128;
 

@@ -132,7 +132,10 @@ function partIn(query: unknown): StripePart | undefined {
   return { stripe, from, count };
 }
 
-/** Decodes a frame. One that was damaged in transit gets a 400: nothing was done, and the sender must send it again. */
+/**
+ * Decodes a frame. One that was damaged in transit gets a 400: nothing was done, and the sender must send it
+ * again.
+ */
 function parseFrame(body: unknown): Frame {
   if (!Buffer.isBuffer(body)) throw new BadRequest(`The body must have the type ${FRAME_TYPE}.`);
   try {
@@ -169,12 +172,17 @@ const CALLS: Calls = {
   resume: async (node, { pauseId, logletIds }) => answered(await node.resume(pauseId, logletIds)),
 };
 
-/** Wraps per-loglet answers. The call as a whole succeeds, and each loglet carries its own refusal, if any. */
+/**
+ * Wraps per-loglet answers. The call as a whole succeeds, and each loglet carries its own refusal, if any.
+ */
 function answered(loglets: unknown): Answer<unknown> {
   return { ok: true, value: { loglets } };
 }
 
-/** Registers `POST /v1/<call>` for a call whose request and response are both JSON, and its batch route if it has one. */
+/**
+ * Registers `POST /v1/<call>` for a call whose request and response are both JSON, and its batch route if it
+ * has one.
+ */
 function addJsonRoute<Call extends JsonCall>(server: HttpServer, node: LogServerNode, call: Call): void {
   const { routes, audit } = server;
   const { role } = JSON_CALLS[call];
@@ -223,7 +231,10 @@ function toOutcome(answer: Answer<unknown>): Outcome {
 
 const CHUNK_BYTES = 64 * 1024;
 
-/** Streams a response of any length as JSON lines, at the pace of the reader, without holding it all in memory. */
+/**
+ * Streams a response of any length as JSON lines, at the pace of the reader, without holding it all in
+ * memory.
+ */
 function sendLines(reply: FastifyReply, values: AsyncIterable<object>): FastifyReply {
   const lines = chunked(values, (value) => Buffer.from(`${toJson(value)}\n`));
   return reply.type('application/x-ndjson').send(Readable.from(lines, { objectMode: false }));
@@ -254,7 +265,8 @@ function isSignOfLife(value: object): boolean {
 }
 
 /**
- * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain anything.
+ * Encodes an error as a response. The message of an unexpected error is withheld, because it could contain
+ * anything.
  */
 export function failureReply(error: unknown): CallReply {
   if (error instanceof PortError) return reply(STATUS[error.failure], error.failure, error.message);
@@ -267,7 +279,8 @@ export function failureReply(error: unknown): CallReply {
   return reply(
     500,
     'E_UNEXPECTED',
-    'The LogServer failed. Check whether the request took effect before you retry. The server log may show the cause.',
+    'The LogServer failed. Check whether the request took effect before you retry. ' +
+      'The server log may show the cause.',
   );
 }
 

@@ -56,13 +56,18 @@ const MAP_BYTES = 2 ** 40;
 /** Besides the map, Node reserves address space for its heap and about 10 GiB for each WebAssembly memory. */
 const NEEDED_ADDRESS_BYTES = MAP_BYTES + 2 ** 36;
 
-/** LMDB crashes the process if it cannot create its map, so the limit is checked first. Only Linux reports it. */
+/**
+ * LMDB crashes the process if it cannot create its map, so the limit is checked first. Only Linux reports it.
+ */
 function assertAddressSpace(): void {
   const limits = existsSync('/proc/self/limits') ? readFileSync('/proc/self/limits', 'utf8') : '';
   const limit = /^Max address space\s+(\d+)/m.exec(limits)?.[1];
   if (limit === undefined || Number(limit) >= NEEDED_ADDRESS_BYTES) return;
   throw new DrError('E_CONFIG', {
-    message: `The address space of this process is limited to ${Math.round(Number(limit) / 2 ** 20)} MiB (\`ulimit -v\`, or LimitAS in systemd). A store reserves 1 TiB of addresses, which uses no memory. The store was not opened.`,
+    message:
+      `The address space of this process is limited to ${Math.round(Number(limit) / 2 ** 20)} MiB ` +
+      '(`ulimit -v`, or LimitAS in systemd). A store reserves 1 TiB of addresses, which uses no memory. ' +
+      'The store was not opened.',
     hint: 'Remove the limit. To limit memory, use a cgroup, such as MemoryMax in systemd.',
   });
 }
@@ -93,8 +98,8 @@ export function openDatabases(path: string, readOnly: boolean): Databases {
 }
 
 /**
- * Opens and locks this server's store, and refuses the store of any other server. Throws `E_STORE_UNFORMATTED`,
- * `E_WRONG_STORE`, `E_STORE_LOCKED`, `E_UNKNOWN_VERSION`, `E_CORRUPT` or `E_DISK`.
+ * Opens and locks this server's store, and refuses the store of any other server. Throws
+ * `E_STORE_UNFORMATTED`, `E_WRONG_STORE`, `E_STORE_LOCKED`, `E_UNKNOWN_VERSION`, `E_CORRUPT` or `E_DISK`.
  */
 export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
   const { dataDir } = options;
@@ -157,7 +162,9 @@ function giveUpOwnership({ root, records }: Databases): void {
   });
 }
 
-/** Checks that the store belongs to this server and cluster, or formats it if it is new and `format` is set. */
+/**
+ * Checks that the store belongs to this server and cluster, or formats it if it is new and `format` is set.
+ */
 function identify({ root, records }: Databases, options: StoreOptions): void {
   const stored = records.getBinary(KEYS.server);
   const { serverId, clusterId, location, dataDir } = options;
@@ -177,8 +184,12 @@ function identify({ root, records }: Databases, options: StoreOptions): void {
 
 function unformatted(dataDir: string): DrError {
   return new DrError('E_STORE_UNFORMATTED', {
-    message: `There is no formatted store in ${dataDir}; nothing was written. If a disk was replaced, the new one must be formatted and admitted.`,
-    hint: 'Check the directory. For a new store, start the server with `--format` once, and then run `vlog-dr assess` to see how to admit it.',
+    message:
+      `There is no formatted store in ${dataDir}; nothing was written. ` +
+      'If a disk was replaced, the new one must be formatted and admitted.',
+    hint:
+      'Check the directory. For a new store, start the server with `--format` once, ' +
+      'and then run `vlog-dr assess` to see how to admit it.',
     context: { dataDir },
   });
 }
@@ -192,17 +203,23 @@ export function locked(dataDir: string): DrError {
 
 function wrongStore(dataDir: string, held: ServerRecord, wanted: StoreOptions): DrError {
   return new DrError('E_WRONG_STORE', {
-    message: `The store in ${dataDir} belongs to server ${held.serverId} of cluster ${held.clusterId}, not to server ${wanted.serverId} of cluster ${wanted.clusterId}. It was not changed.`,
+    message:
+      `The store in ${dataDir} belongs to server ${held.serverId} of cluster ${held.clusterId}, ` +
+      `not to server ${wanted.serverId} of cluster ${wanted.clusterId}. It was not changed.`,
     context: { dataDir, serverId: held.serverId, clusterId: held.clusterId },
   });
 }
 
-/** Converts a failure to open a store into a `DrError`: a newer format, a file system error, or corrupt data. */
+/**
+ * Converts a failure to open a store into a `DrError`: a newer format, a file system error, or corrupt data.
+ */
 export function unusable(dataDir: string, cause: unknown): DrError {
   const message = messageOf(cause);
   if (cause instanceof UnknownVersion)
     return new DrError('E_UNKNOWN_VERSION', {
-      message: `The store in ${dataDir} was written by a newer version of vlog-dr (${cause.subject}). Its data was not changed.`,
+      message:
+        `The store in ${dataDir} was written by a newer version of vlog-dr (${cause.subject}). ` +
+        'Its data was not changed.',
       context: { dataDir },
       cause,
     });
@@ -210,7 +227,9 @@ export function unusable(dataDir: string, cause: unknown): DrError {
     return new DrError('E_DISK', { message: `Cannot open the store in ${dataDir}: ${message}.`, cause });
   return new DrError('E_CORRUPT', {
     message: `The store in ${dataDir} cannot be read: ${message}. Nothing was changed in it.`,
-    hint: 'Keep a copy of the directory, and treat the disk as lost. Format a new store, and then run `vlog-dr assess` to see how to admit it.',
+    hint:
+      'Keep a copy of the directory, and treat the disk as lost. ' +
+      'Format a new store, and then run `vlog-dr assess` to see how to admit it.',
     cause,
   });
 }
@@ -232,8 +251,8 @@ const NO_PAGE = 2n ** 64n - 1n;
 const UNWRITTEN_BYTES = 16 * 1024 * 1024;
 
 /**
- * Checks the file before LMDB memory-maps it. A file of another type, or a truncated one, would kill the process with a
- * signal and no error message.
+ * Checks the file before LMDB memory-maps it. A file of another type, or a truncated one, would kill the
+ * process with a signal and no error message.
  */
 function assertLmdb(path: string): void {
   if (!existsSync(path)) return;
@@ -252,9 +271,9 @@ function assertLmdb(path: string): void {
     const missing = endOf(newest.readBigUInt64LE(AT.lastPage)) - size;
     if (second === undefined || needed > size || missing > UNWRITTEN_BYTES)
       throw new Error(`${path} is truncated: only ${size} bytes remain`);
-    // An intact file can lack a few trailing pages that a commit counted but did not need, so pad it with zeros. If the
-    // pages were needed, LMDB reports them as damaged. Only append, because another process may have the file open and
-    // extend it.
+    // An intact file can lack a few trailing pages that a commit counted but did not need, so pad it with
+    // zeros. If the pages were needed, LMDB reports them as damaged. Only append, because another process may
+    // have the file open and extend it.
     if (missing > 0) appendFileSync(path, Buffer.alloc(missing));
   } finally {
     closeSync(file);
@@ -283,8 +302,8 @@ export interface StoreReader {
 const NO_INCARNATION = incarnation('00000000-0000-0000-0000-000000000000');
 
 /**
- * Opens the data directory of a stopped server without writing to it. The data file is symlinked into a temporary
- * directory, so that LMDB creates its lock file there. Refuses if a running process owns the store.
+ * Opens the data directory of a stopped server without writing to it. The data file is symlinked into a
+ * temporary directory, so that LMDB creates its lock file there. Refuses if a running process owns the store.
  */
 export async function openStoreReadOnly(
   dataDir: string,

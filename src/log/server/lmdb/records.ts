@@ -67,7 +67,8 @@ export class LmdbView implements View {
   }
 
   protected recordAt<T>(key: string, schema: z.ZodType<T>): T | undefined {
-    // LMDB reuses this buffer for the next read. Its `length` is that of the value, which may be less than its size.
+    // LMDB reuses this buffer for the next read. Its `length` is that of the value, which may be less than
+    // its size.
     const stored = this.databases.records.getBinaryFast(key);
     return stored && decodeRecord(key, stored.subarray(0, stored.length), schema);
   }
@@ -103,8 +104,8 @@ export class LmdbView implements View {
 }
 
 /**
- * A store consists of two LMDB databases. `records` maps text keys to JSON. `entries` maps (copy, position), two
- * big-endian 64-bit numbers, to the payload. Values are prefixed with their CRC-32C.
+ * A store consists of two LMDB databases. `records` maps text keys to JSON. `entries` maps (copy, position),
+ * two big-endian 64-bit numbers, to the payload. Values are prefixed with their CRC-32C.
  */
 export const KEYS = {
   server: 'server',
@@ -148,13 +149,17 @@ export function encodeRecord(record: unknown): Buffer {
 }
 
 /**
- * Encodes a descriptor as canonical JSON, so that the SHA-256 of the JSON is its digest and it can be sent unchanged.
+ * Encodes a descriptor as canonical JSON, so that the SHA-256 of the JSON is its digest and it can be sent
+ * unchanged.
  */
 export function encodeDescriptor(descriptor: Descriptor): Buffer {
   return withCrc(Buffer.from(canonicalJson(descriptor)));
 }
 
-/** Throws `corrupt` if the record fails its checksum, and `UnknownVersion` if it is intact but fails its schema. */
+/**
+ * Throws `corrupt` if the record fails its checksum, and `UnknownVersion` if it is intact but fails its
+ * schema.
+ */
 export function decodeRecord<T>(key: string, stored: Buffer, schema: z.ZodType<T>): T {
   const body = soundBody(key, stored);
   try {
@@ -165,8 +170,9 @@ export function decodeRecord<T>(key: string, stored: Buffer, schema: z.ZodType<T
 }
 
 /**
- * Throws `UnknownVersion` if any intact record cannot be read. A server that started on such a store would appear to have
- * lost replicas, and a recovery could give up their entries. Damaged records are reported later, by the inventory.
+ * Throws `UnknownVersion` if any intact record cannot be read. A server that started on such a store would
+ * appear to have lost replicas, and a recovery could give up their entries. Damaged records are reported
+ * later, by the inventory.
  */
 export function assertKnownRecords({ records }: Databases): void {
   const schemas: readonly (readonly [prefix: string, schema: z.ZodType])[] = [

@@ -21,10 +21,10 @@ const SWEPT_AT_ONCE = 512;
 const PAGE_BYTES = 4096;
 
 /**
- * The LMDB store of a LogServer. A commit is one LMDB transaction. Its pages are flushed (fdatasync) before the root
- * that makes them visible is written (O_DSYNC), so a commit is atomic across a crash and all readable data is durable.
- * The environment must be opened without `overlappingSync`. That option makes a commit visible before it is flushed, so
- * a reply could depend on data that a crash then loses.
+ * The LMDB store of a LogServer. A commit is one LMDB transaction. Its pages are flushed (fdatasync) before
+ * the root that makes them visible is written (O_DSYNC), so a commit is atomic across a crash and all
+ * readable data is durable. The environment must be opened without `overlappingSync`. That option makes a
+ * commit visible before it is flushed, so a reply could depend on data that a crash then loses.
  */
 export class LmdbLogStore extends LmdbView implements LogStore {
   readonly #reserve: Reserve;
@@ -99,7 +99,8 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   }
 
   /**
-   * Marks entries as garbage. They are deleted later in small batches, so that a large loglet does not delay a seal.
+   * Marks entries as garbage. They are deleted later in small batches, so that a large loglet does not delay
+   * a seal.
    */
   #discard({ copy, from, to }: Garbage): void {
     const key = KEYS.garbage(copy);
@@ -116,7 +117,8 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   }
 
   /**
-   * Nothing refers to garbage, so a crash between two steps only leaves some of it to be swept after the next start.
+   * Nothing refers to garbage, so a crash between two steps only leaves some of it to be swept after the next
+   * start.
    */
   async #sweep(): Promise<void> {
     while (!this.#closing) {
@@ -152,7 +154,10 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     this.#keep(this.databases.records.put(key, encodeRecord(record)));
   }
 
-  /** Ignores the promise of a single put, because the transaction's promise reports the outcome of all of them. */
+  /**
+   * Ignores the promise of a single put, because the transaction's promise reports the outcome of all of
+   * them.
+   */
   #keep(put: Promise<boolean>): void {
     put.catch(() => undefined);
   }
@@ -185,14 +190,17 @@ const GROWTH_BYTES = 8 * 1024 * 1024;
 const ZEROS = Buffer.alloc(256 * 1024);
 
 /**
- * Manages preallocated space in the store's file. The file is extended with zeros *before* entries are written, so a
- * full disk is detected here, when the write is easy to refuse, rather than in the middle of a commit. Part of the
- * space is reserved for seals, and entries cannot use it.
+ * Manages preallocated space in the store's file. The file is extended with zeros *before* entries are
+ * written, so a full disk is detected here, when the write is easy to refuse, rather than in the middle of a
+ * commit. Part of the space is reserved for seals, and entries cannot use it.
  */
 export class Reserve {
   readonly #path: string;
   readonly #file: number;
-  /** Stays set until the file grows again. A small entry that still fits does not mean that the next large one will. */
+  /**
+   * Stays set until the file grows again. A small entry that still fits does not mean that the next large one
+   * will.
+   */
   #isFull = false;
 
   constructor(path: string) {
@@ -202,8 +210,8 @@ export class Reserve {
   }
 
   /**
-   * Makes room for `entryBytes` beyond `usedBytes`. Throws `StoreFullError` if it cannot, and no data is lost in that
-   * case.
+   * Makes room for `entryBytes` beyond `usedBytes`. Throws `StoreFullError` if it cannot, and no data is lost
+   * in that case.
    */
   makeRoom(usedBytes: number, entryBytes: number): void {
     const needed = usedBytes + entryBytes + CONTROL_BYTES;
@@ -227,7 +235,9 @@ export class Reserve {
     return roomIn({ free: bavail * bsize, all: blocks * bsize }) && 'little';
   }
 
-  /** Tries again to grow a full store. Nothing else would try, because a full store is given no new loglets. */
+  /**
+   * Tries again to grow a full store. Nothing else would try, because a full store is given no new loglets.
+   */
   #hasRoom(usedBytes: number): boolean {
     try {
       this.makeRoom(usedBytes, GROWTH_BYTES);

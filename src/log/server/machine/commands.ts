@@ -57,7 +57,10 @@ export function done<T>(value: T, writes: readonly Write[] = []): Step<Answer<T>
   return { reply: { ok: true, value }, writes };
 }
 
-/** Builds a refusal. Its writes can still adopt a greater generation, because the caller was entitled to present it. */
+/**
+ * Builds a refusal. Its writes can still adopt a greater generation, because the caller was entitled to
+ * present it.
+ */
 export function refuse(
   refusal: Refusal,
   writes: readonly Write[] = [],
@@ -71,9 +74,9 @@ type Admission =
   | { readonly refusal?: never; readonly server: ServerRecord; readonly writes: readonly Write[] };
 
 /**
- * Every control call passes this check first (`protocol.md` §5, the fence). The order matters. A retired store refuses
- * every caller. A store without a generation has lost its fence, so it obeys no caller. A smaller generation belongs to
- * a control plane that a recovery has superseded.
+ * Every control call passes this check first (`protocol.md` §5, the fence). The order matters. A retired
+ * store refuses every caller. A store without a generation has lost its fence, so it obeys no caller. A
+ * smaller generation belongs to a control plane that a recovery has superseded.
  */
 export function enterControl(view: View, generation: Generation): Admission {
   const server = view.server();
@@ -88,7 +91,10 @@ export function enterControl(view: View, generation: Generation): Admission {
   return { server: record, writes: [{ write: 'server', record }] };
 }
 
-/** Refuses a generation that is too far ahead. A store without a generation compares with the first generation. */
+/**
+ * Refuses a generation that is too far ahead. A store without a generation compares with the first
+ * generation.
+ */
 export function refusalOfJump({ number }: Generation, held = FIRST_GENERATION): Refusal | undefined {
   const most = held.number + MOST_AHEAD;
   return number > most ? { code: 'generationTooFar', most } : undefined;
@@ -122,8 +128,8 @@ export function assertExists<T>(record: LogletRecord, descriptor: T | undefined)
 }
 
 /**
- * Computes one loglet's answer in a call about many. A record that fails its checksum causes a refusal for that loglet
- * only, so that it does not prevent the others from being sealed.
+ * Computes one loglet's answer in a call about many. A record that fails its checksum causes a refusal for
+ * that loglet only, so that it does not prevent the others from being sealed.
  */
 export function answerFor(logletId: LogletId, answer: () => Answer<LogletState>): SealedLoglet {
   const corrupt = { ok: false, refusal: { code: 'corrupt', position: 0n } } as const;
@@ -138,7 +144,10 @@ export function putLoglet(record: LogletRecord): Write {
   return { write: 'loglet', record };
 }
 
-/** Creates a copy under a new copy number. It also increments `pledged`, because a loglet now relies on this store. */
+/**
+ * Creates a copy under a new copy number. It also increments `pledged`, because a loglet now relies on this
+ * store.
+ */
 export function begun(
   server: ServerRecord,
   descriptor: Descriptor,

@@ -24,9 +24,10 @@ import {
 } from './commands.ts';
 
 /**
- * Adds entries that a sequencer sends. The order of the checks follows `protocol.md` §3: a sealed copy refuses
- * *everything*, even a retransmission of entries that it holds. A client may have repaired those entries into the copy
- * and then lost the reconfiguration race. Accepting the retransmission would acknowledge entries outside the chain.
+ * Adds entries that a sequencer sends. The order of the checks follows `protocol.md` §3: a sealed copy
+ * refuses *everything*, even a retransmission of entries that it holds. A client may have repaired those
+ * entries into the copy and then lost the reconfiguration race. Accepting the retransmission would
+ * acknowledge entries outside the chain.
  */
 export function store(view: View, command: Commands['store']): Step<Replies['store']> {
   const barred = enterData(view);
@@ -45,9 +46,9 @@ export function store(view: View, command: Commands['store']): Step<Replies['sto
 }
 
 /**
- * Adds entries to a sealed copy, and replaces corrupt ones. An open copy is refused, because there the entries could be
- * mistaken for the sequencer's and count toward an acknowledgement. `knownCommitted` does not change, because a repair
- * proves nothing about commitment.
+ * Adds entries to a sealed copy, and replaces corrupt ones. An open copy is refused, because there the
+ * entries could be mistaken for the sequencer's and count toward an acknowledgement. `knownCommitted` does
+ * not change, because a repair proves nothing about commitment.
  */
 export function repair(view: View, command: Commands['repair']): Step<Replies['repair']> {
   const entered = enterControl(view, command.generation);
@@ -73,8 +74,8 @@ interface Placed {
 }
 
 /**
- * Appends each entry that is at the tail. An entry below the tail must match the stored one. Any other entry fails the
- * whole batch.
+ * Appends each entry that is at the tail. An entry below the tail must match the stored one. Any other entry
+ * fails the whole batch.
  */
 function place(
   view: View,
@@ -95,7 +96,8 @@ function place(
     if (entry.position === localTail) localTail = behind(localTail + 1n, held.corrupt);
     else {
       const refusal = differs(view, held, entry);
-      // A read error can be transient, so an entry that is listed as damaged but reads intact is taken off the list.
+      // A read error can be transient, so an entry that is listed as damaged but reads intact is taken off
+      // the list.
       if (refusal === undefined) {
         if (holds(held.corrupt ?? [], entry.position)) healed.add(entry.position);
         continue;
@@ -125,8 +127,8 @@ function withoutCorrupt(record: LogletRecord, healed: ReadonlySet<Position>): Lo
   const { corrupt = [], ...rest } = record;
   const sound = union([...healed].map(spanAt));
   const left = corrupt.flatMap((span) => without(span, sound));
-  // Healing the middle of a span splits it in two. If that exceeds the limit for a response, the healed entries stay
-  // listed.
+  // Healing the middle of a span splits it in two. If that exceeds the limit for a response, the healed
+  // entries stay listed.
   if (left.length > LIMITS.corruptPerCopy) return record;
   return left.length === 0 ? rest : { ...rest, corrupt: left };
 }
@@ -145,10 +147,10 @@ export function noteCorrupt(view: View, command: Commands['noteCorrupt']): Step<
 }
 
 /**
- * Creates a later copy (`protocol.md` §3, redundancy). The copy starts sealed and empty, so everything that `repair`
- * adds counts as repaired. It is also closed, so it accepts nothing above the final end and serves everything below it.
- * A store in the nodeset refuses, because there the copy would be mistaken for the member's contents at the time of the
- * seal.
+ * Creates a later copy (`protocol.md` §3, redundancy). The copy starts sealed and empty, so everything that
+ * `repair` adds counts as repaired. It is also closed, so it accepts nothing above the final end and serves
+ * everything below it. A store in the nodeset refuses, because there the copy would be mistaken for the
+ * member's contents at the time of the seal.
  */
 export function provisionCopy(
   view: View,

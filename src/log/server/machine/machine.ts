@@ -47,9 +47,9 @@ const HANDLERS: Handlers = {
 };
 
 /**
- * The LogServer as a pure function from the stored state and a command to writes and a reply. The caller must make the
- * writes durable before it sends the reply. The rules are in `protocol.md` §1 (stores and generations), §3 (store,
- * repair, close, trim) and §5 (the fence).
+ * The LogServer as a pure function from the stored state and a command to writes and a reply. The caller must
+ * make the writes durable before it sends the reply. The rules are in `protocol.md` §1 (stores and
+ * generations), §3 (store, repair, close, trim) and §5 (the fence).
  */
 export function step<Kind extends CommandKind>(
   view: View,
@@ -60,7 +60,8 @@ export function step<Kind extends CommandKind>(
 }
 
 /**
- * Adopts a generation that is greater than or equal to the current one. Only `admit` sets a store's first generation.
+ * Adopts a generation that is greater than or equal to the current one. Only `admit` sets a store's first
+ * generation.
  */
 function adopt(view: View, { generation }: Commands['adopt']): Step<Replies['adopt']> {
   const entered = enterControl(view, generation);
@@ -70,8 +71,8 @@ function adopt(view: View, { generation }: Commands['adopt']): Step<Replies['ado
 function admit(view: View, { generation, storeId }: Commands['admit']): Step<Replies['admit']> {
   const server = view.server();
   if (server.retired) return refuse({ code: 'retired' });
-  // The operator decided to admit one specific store. If the disk has been replaced since, that decision does not cover
-  // the new disk, which lacks different data.
+  // The operator decided to admit one specific store. If the disk has been replaced since, that decision does
+  // not cover the new disk, which lacks different data.
   if (server.storeId !== storeId) return refuse({ code: 'wrongStore', held: server.storeId });
   if (server.generation !== undefined) {
     if (sameGeneration(server.generation, generation)) return done(server);
@@ -103,9 +104,9 @@ function retire(view: View, { generation, storeId, pledged }: Commands['retire']
 }
 
 /**
- * Records the trim point, then discards the entries below it. The trim point never decreases, with one exception: a
- * recovery that did not know of the trim may have continued the log below it. A trim point from an earlier generation
- * therefore no longer deletes anything.
+ * Records the trim point, then discards the entries below it. The trim point never decreases, with one
+ * exception: a recovery that did not know of the trim may have continued the log below it. A trim point from
+ * an earlier generation therefore no longer deletes anything.
  */
 function trim(view: View, command: Commands['trim']): Step<Replies['trim']> {
   const entered = enterControl(view, command.generation);
@@ -136,7 +137,8 @@ function isOverruled(
 }
 
 /**
- * Discards only entries that this store knows to be committed. Quarantined entries and undecided tails survive a trim.
+ * Discards only entries that this store knows to be committed. Quarantined entries and undecided tails
+ * survive a trim.
  */
 function trimmed(record: LogletRecord, trimPoint: Position): Write[] {
   const limit = servedLimit(record);
@@ -151,8 +153,8 @@ function trimmed(record: LogletRecord, trimPoint: Position): Write[] {
 }
 
 /**
- * Deletes a loglet. An active, unsealed loglet still accepts entries, so it is not an orphan, whatever the caller
- * believes. It must be sealed first.
+ * Deletes a loglet. An active, unsealed loglet still accepts entries, so it is not an orphan, whatever the
+ * caller believes. It must be sealed first.
  */
 function drop(view: View, command: Commands['drop']): Step<Replies['drop']> {
   const entered = enterControl(view, command.generation);
@@ -166,15 +168,16 @@ function drop(view: View, command: Commands['drop']): Step<Replies['drop']> {
 }
 
 /**
- * Stores the descriptor. The call can be repeated at any time, but a different descriptor for the same loglet is always
- * refused.
+ * Stores the descriptor. The call can be repeated at any time, but a different descriptor for the same loglet
+ * is always refused.
  */
 function provision(view: View, command: Commands['provision']): Step<Replies['provision']> {
   const entered = enterControl(view, command.generation);
   if (entered.refusal) return refuse(entered.refusal);
   const { server, writes } = entered;
   const { descriptor } = command;
-  // Do not adopt another cluster's generation either, because that would lock out this cluster's own control plane.
+  // Do not adopt another cluster's generation either, because that would lock out this cluster's own control
+  // plane.
   if (descriptor.clusterId !== server.clusterId)
     return refuse({ code: 'wrongCluster', held: server.clusterId });
   const digest = descriptorDigest(descriptor);
@@ -182,12 +185,13 @@ function provision(view: View, command: Commands['provision']): Step<Replies['pr
   if (held !== undefined) {
     if (held.descriptorDigest !== digest)
       return refuse({ code: 'descriptorDiffers', heldDigest: held.descriptorDigest }, writes);
-    // The digest proves that this is the original descriptor, so it can replace a damaged one. The copy is otherwise
-    // unchanged.
+    // The digest proves that this is the original descriptor, so it can replace a damaged one. The copy is
+    // otherwise unchanged.
     const healed: Write[] = soundDescriptor(view, held) ? [] : [{ write: 'descriptor', descriptor }];
     return done({ ...toBareState(held), descriptor }, [...writes, ...healed]);
   }
-  // Match the store, not just the server: a replaced disk cannot provide the durability that the nodeset promises.
+  // Match the store, not just the server: a replaced disk cannot provide the durability that the nodeset
+  // promises.
   const member = descriptor.nodeset.find((one) => one.serverId === server.serverId);
   if (member?.storeId !== server.storeId) return refuse({ code: 'wrongStore', held: server.storeId }, writes);
   const { start } = descriptor;
@@ -208,8 +212,8 @@ function soundDescriptor(view: View, record: LogletRecord): Descriptor | undefin
 }
 
 /**
- * Marks the loglet as installed. A sealed copy is marked too: it accepts no more entries, but the mark is still
- * evidence.
+ * Marks the loglet as installed. A sealed copy is marked too: it accepts no more entries, but the mark is
+ * still evidence.
  */
 function activate(view: View, command: Commands['activate']): Step<Replies['activate']> {
   return onLoglet(view, command, (held) =>
@@ -233,8 +237,8 @@ function sealOne(view: View, logletId: LogletId, writes: Write[]): SealedLoglet 
     const held = view.loglet(logletId);
     if (held === undefined) return { ok: false, refusal: notProvisioned(logletId) };
     const sealed = sealedRecord(held);
-    // Queue the write before building the answer, which fails if the descriptor is damaged. The copy is then still
-    // sealed, but does not count as a responder.
+    // Queue the write before building the answer, which fails if the descriptor is damaged. The copy is then
+    // still sealed, but does not count as a responder.
     if (!held.sealed) writes.push(putLoglet(sealed));
     return { ok: true, value: stateOf(view, sealed) };
   });
@@ -263,15 +267,15 @@ function closeRefusal(
     const same = held.close.end === end && held.close.successor.logletId === successor.logletId;
     return same ? undefined : { code: 'closeDiffers', held: held.close };
   }
-  // An end below the acknowledged tail would hide acknowledged entries. That indicates an error elsewhere, so refuse
-  // it.
+  // An end below the acknowledged tail would hide acknowledged entries. That indicates an error elsewhere, so
+  // refuse it.
   if (end < held.knownCommitted && lossAccepted !== true) return { code: 'conflict', position: end };
   return undefined;
 }
 
 /**
- * Applies a change to one loglet after the fence check. The loglet is not written if the change is refused or returns
- * the same record.
+ * Applies a change to one loglet after the fence check. The loglet is not written if the change is refused or
+ * returns the same record.
  */
 function onLoglet(
   view: View,

@@ -11,8 +11,8 @@ export type ReadRequest = Parameters<LogServer['read']>[0];
 type ReadAnswer = Answer<{ readonly entries: readonly Entry[]; readonly knownCommitted: Position }>;
 
 /**
- * The bound below which a store serves entries: they are known to be committed, are held here, and lie below any final
- * end.
+ * The bound below which a store serves entries: they are known to be committed, are held here, and lie below
+ * any final end.
  */
 export function servedLimit(held: LogletRecord): Position {
   return smallest(heldLimit(held), held.knownCommitted);
@@ -30,8 +30,8 @@ function findCopy(view: View, logletId: LogletId): LogletRecord | Refusal {
 }
 
 /**
- * Returns the record without its close record, if that close accepted a loss. The entries that the operator gave up
- * belong to no log, but they can still be saved from a server that returns.
+ * Returns the record without its close record, if that close accepted a loss. The entries that the operator
+ * gave up belong to no log, but they can still be saved from a server that returns.
  */
 function asOpen(held: LogletRecord): LogletRecord {
   if (held.close?.lossAccepted !== true) return held;

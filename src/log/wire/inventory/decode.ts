@@ -213,7 +213,10 @@ class RowDecoder {
     return sequencer;
   }
 
-  /** Also sets the entry's text. The text is derived from the value, so a descriptor's digest vouches for the value. */
+  /**
+   * Also sets the entry's text. The text is derived from the value, so a descriptor's digest vouches for the
+   * value.
+   */
   #decodeEntry(entry: LazyEntry): LineageEntry {
     if (entry.value === undefined) {
       const [logletId, index, start] = validate(entry.row.slice(0, 3), lineageValuesSchema);
@@ -231,7 +234,10 @@ class RowDecoder {
     return text;
   }
 
-  /** Decodes a part. The same text can mean different things, as `[]` does, so values are cached for each schema. */
+  /**
+   * Decodes a part. The same text can mean different things, as `[]` does, so values are cached for each
+   * schema.
+   */
   #value<T>(part: number, schema: z.ZodType<T>): T {
     let values = this.#values.get(schema);
     if (values === undefined) {
@@ -253,7 +259,10 @@ function adoptEntries(lineage: readonly LazyEntry[], descriptor: Descriptor): vo
   });
 }
 
-/** Reports whether a row would decode to this copy, apart from the successor's nodeset. Comparing is faster than decoding. */
+/**
+ * Reports whether a row would decode to this copy, apart from the successor's nodeset. Comparing is faster
+ * than decoding.
+ */
 function isRowOf([stateRow, , checkedTo]: Row, state: LogletState): boolean {
   const { close } = state;
   if (OTHER_MEMBERS.some((key) => state[key] !== undefined)) return false;
@@ -273,7 +282,10 @@ function isRowOf([stateRow, , checkedTo]: Row, state: LogletState): boolean {
   return says(stateRow, expected) && says(checkedTo, state.checkedTo ?? null);
 }
 
-/** The server has verified the digest, so a value that fails its schema is in a newer format and is not damaged. */
+/**
+ * The server has verified the digest, so a value that fails its schema is in a newer format and is not
+ * damaged.
+ */
 function validate<T>(json: unknown, schema: z.ZodType<T>): T {
   const parsed = compiled(schema).safeParse(json);
   if (parsed.success) return parsed.data;

@@ -9,7 +9,9 @@ import { type Lineage, MemberSplitter, type Members, splitLineage } from './spli
 /** A page ends once its loglets have this many stored bytes, whatever their ids. */
 const PAGE_BYTES = 1024 * 1024;
 const BYTES_PER_SPAN = 64;
-/** The number of parts and of lineages that an encoder remembers. It bounds the memory that one response uses. */
+/**
+ * The number of parts and of lineages that an encoder remembers. It bounds the memory that one response uses.
+ */
 const REMEMBERED = 4_096;
 
 type DescriptorKey = (typeof DESCRIPTOR_KEYS)[number];
@@ -60,8 +62,9 @@ export class PageEncoder {
   }
 
   /**
-   * Adds a loglet, and returns the records of the page if this loglet ends it. One id in 32 ends a page. Because the
-   * boundaries depend on ids and not on counts, a new or deleted loglet changes only its own page.
+   * Adds a loglet, and returns the records of the page if this loglet ends it. One id in 32 ends a page.
+   * Because the boundaries depend on ids and not on counts, a new or deleted loglet changes only its own
+   * page.
    */
   add(loglet: StoredLoglet): Buffer[] {
     this.#loglets.push(loglet);
@@ -101,7 +104,10 @@ export class PageEncoder {
     const rows = split.map(({ loglet, members }, at) => {
       const successor = this.#optionalPart(nodesets[at]?.text);
       const checkedTo = encodePosition(loglet.state.checkedTo);
-      return `[${states[at]},${successor},${checkedTo},${this.#encodeLineage(members)},${this.#encodeDescriptor(members)}]`;
+      return (
+        `[${states[at]},${successor},${checkedTo},${this.#encodeLineage(members)},` +
+        `${this.#encodeDescriptor(members)}]`
+      );
     });
     const parts = JSON.stringify(this.#newParts.splice(0));
     return encodeRecord(PAGE, [
@@ -158,7 +164,8 @@ function encodeState({ state }: StoredLoglet): string {
   const end =
     close === undefined
       ? null
-      : `["${close.end}","${close.successor.logletId}",${close.successor.chainVersion},${close.lossAccepted === true}]`;
+      : `["${close.end}","${close.successor.logletId}",${close.successor.chainVersion},` +
+        `${close.lossAccepted === true}]`;
   const other = (later ?? corrupt ?? stripe) === undefined ? null : toJson({ later, corrupt, stripe });
   const marks = `${sealed},${encodePosition(state.tailAtSeal)},${state.activatedAt ?? null}`;
   return `["${descriptorDigest}","${firstHeld}","${localTail}","${knownCommitted}",${marks},${end},${other}]`;

@@ -17,12 +17,12 @@ import { inventoryQuerySchema } from '../logServer.ts';
  *   kind 3   a page of consecutive loglets, as JSON (`pageSchema`)
  *   kind 4   the fingerprint of a page that the client already holds, as JSON (`knownPageSchema`)
  *
- * A page omits two kinds of repetition. A value that many loglets share, such as a nodeset, is sent once as a numbered
- * *part*. A lineage lists only the entries that the previous loglet of the same log did not have. The client
- * reassembles the stored bytes of each descriptor and checks them against the digest.
+ * A page omits two kinds of repetition. A value that many loglets share, such as a nodeset, is sent once as a
+ * numbered *part*. A lineage lists only the entries that the previous loglet of the same log did not have.
+ * The client reassembles the stored bytes of each descriptor and checks them against the digest.
  *
- * The server keeps no state between requests. It reads and verifies every record for every request, so a known page is
- * evidence as fresh as a page that is sent again.
+ * The server keeps no state between requests. It reads and verifies every record for every request, so a
+ * known page is evidence as fresh as a page that is sent again.
  */
 export const PAGED_INVENTORY_TYPE = 'application/vnd.vlog-dr.inventory-pages';
 
@@ -48,10 +48,16 @@ export type InventoryRequest = z.infer<typeof inventoryRequestSchema>;
 export const DESCRIPTOR_KEYS = descriptorSchema.keyof().options.toSorted();
 export const LINEAGE_KEYS = lineageEntrySchema.keyof().options.toSorted();
 
-/** The number of a part. The parts of a response are numbered from 0, in the order in which its pages list them. */
+/**
+ * The number of a part. The parts of a response are numbered from 0, in the order in which its pages list
+ * them.
+ */
 const part = z.number().int().min(0);
 
-/** `[logletId, index, start, durability, nodeset]`. The values are validated when a descriptor first needs the entry. */
+/**
+ * `[logletId, index, start, durability, nodeset]`. The values are validated when a descriptor first needs the
+ * entry.
+ */
 const lineageRowSchema = z.tuple([z.string(), z.number(), z.string(), part, part]);
 export const lineageValuesSchema = z.tuple([logletIdSchema, descriptorSchema.shape.index, positionSchema]);
 export type LineageRow = z.infer<typeof lineageRowSchema>;
@@ -74,8 +80,9 @@ export const stateRowSchema = z.tuple([
 ]);
 
 /**
- * `[logletId, index, start, chainVersion, chainDigest, createdAt, sequencer]` as values, followed by `[clusterId,
- * durability, generation, kind, nextRules, nodeset, retired, snapshots, stores, restored]` as parts.
+ * `[logletId, index, start, chainVersion, chainDigest, createdAt,
+ * sequencer]` as values, followed by `[clusterId, durability, generation, kind, nextRules, nodeset, retired,
+ * snapshots, stores, restored]` as parts.
  */
 export const descriptorRowSchema = z.tuple([
   logletIdSchema,
@@ -89,10 +96,10 @@ export const descriptorRowSchema = z.tuple([
 ]);
 
 /**
- * `[state, successor's nodeset, checkedTo, logId, new lineage entries, reused lineage entries, descriptor]`. The
- * lineage consists of the new entries, followed by the given number of entries from the start of the previous lineage
- * of that log. The state (`stateRowSchema`), `checkedTo` and the descriptor are validated only if the client does not
- * already have the same values from another server.
+ * `[state, successor's nodeset, checkedTo, logId, new lineage entries, reused lineage entries, descriptor]`.
+ * The lineage consists of the new entries, followed by the given number of entries from the start of the
+ * previous lineage of that log. The state (`stateRowSchema`), `checkedTo` and the descriptor are validated
+ * only if the client does not already have the same values from another server.
  */
 const rowSchema = z.tuple([
   z.array(z.unknown()),
@@ -115,6 +122,9 @@ export const pageSchema = z.strictObject({
 
 export const knownPageSchema = z.strictObject({
   fingerprint: fingerprintSchema,
-  /** True if every entry of every loglet was verified for this request, and false if no loglet has `checkedTo`. */
+  /**
+   * True if every entry of every loglet was verified for this request, and false if no loglet has
+   * `checkedTo`.
+   */
   checked: z.boolean(),
 });

@@ -1,12 +1,14 @@
 import { LINEAGE_KEYS } from './format.ts';
 
-/** The JSON text of each member of an object, in the order of its keys. An absent member has an empty text. */
+/**
+ * The JSON text of each member of an object, in the order of its keys. An absent member has an empty text.
+ */
 export type Members = readonly string[];
 
 /**
- * Splits the canonical JSON of objects into the texts of their members, which is several times as fast as parsing it. The
- * search for a key cannot stop inside a value, because quotes in strings are escaped, and no value of a descriptor or
- * lineage entry contains the key of the member that follows it.
+ * Splits the canonical JSON of objects into the texts of their members, which is several times as fast as
+ * parsing it. The search for a key cannot stop inside a value, because quotes in strings are escaped, and no
+ * value of a descriptor or lineage entry contains the key of the member that follows it.
  */
 export class MemberSplitter {
   readonly #labels: readonly string[];
@@ -22,8 +24,8 @@ export class MemberSplitter {
     let current = -1;
     let from = 0;
     this.#labels.forEach((label, next) => {
-      // Most members equal those of the previous object. Comparing is faster than searching, and the earlier string is
-      // a faster map key because its hash is known.
+      // Most members equal those of the previous object. Comparing is faster than searching, and the earlier
+      // string is a faster map key because its hash is known.
       const before = this.#previous[current] ?? '';
       let at = from + before.length + ','.length;
       if (before !== '' && text.startsWith(label, at) && text.slice(from, at - 1) === before)
@@ -54,7 +56,10 @@ export interface Lineage {
 
 const NEXT_ENTRY = `,{"${LINEAGE_KEYS[0]}":`;
 
-/** Splits entries off the start of a lineage, until the rest is empty or equals the first entries of `previous`. */
+/**
+ * Splits entries off the start of a lineage, until the rest is empty or equals the first entries of
+ * `previous`.
+ */
 export function splitLineage(
   text: string,
   previous: Lineage | undefined,
@@ -73,7 +78,10 @@ export function splitLineage(
   return { lineage: { text, lengths: added.map(({ length }) => length).concat(reused) }, added };
 }
 
-/** Returns the lengths of the lineage's first entries if they have exactly this text, and otherwise no lengths. */
+/**
+ * Returns the lengths of the lineage's first entries if they have exactly this text, and otherwise no
+ * lengths.
+ */
 function matchStart({ text, lengths }: Lineage, entries: string): readonly number[] {
   let end = 0;
   let count = 0;

@@ -18,7 +18,9 @@ import { type Attempt, readChunks } from '../progress.ts';
 import { convertGcsRule } from './lifecycle.ts';
 import { uploadToGcs } from './upload.ts';
 
-/** Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials. */
+/**
+ * Opens `gs://bucket/prefix` without contacting the server. It uses Google's Application Default Credentials.
+ */
 export async function openGcsRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('gs', url);
   const envPrefix = options.credentials?.envPrefix;
@@ -43,8 +45,8 @@ class GcsClient implements BucketClient {
   constructor(bucketName: string, { endpoint, credentials: own }: BucketOptions) {
     const credentials = selectEnvironment(own).GOOGLE_APPLICATION_CREDENTIALS;
     const emulator = process.env.STORAGE_EMULATOR_HOST;
-    // A plain HTTP endpoint is an emulator, which needs no token. It gets one only on loopback, and only if credentials
-    // are set explicitly.
+    // A plain HTTP endpoint is an emulator, which needs no token. It gets one only on loopback, and only if
+    // credentials are set explicitly.
     this.#isAnonymous =
       emulator !== undefined ||
       (endpoint !== undefined && /^http:/i.test(endpoint) && (!credentials || isOverheard(endpoint)));
@@ -105,8 +107,8 @@ class GcsClient implements BucketClient {
             ? { validation: false }
             : { start: range.from, end: range.from + range.length - 1 },
         );
-      // The SDK throws an uncaught error if a response arrives for a destroyed stream. Until the response, its own
-      // timeout closes the connection.
+      // The SDK throws an uncaught error if a response arrives for a destroyed stream. Until the response,
+      // its own timeout closes the connection.
       body.once('response', () => {
         const stop = () => setImmediate(() => body.destroy(new Error('the download stalled')));
         if (attempt.signal.aborted) stop();
@@ -132,7 +134,8 @@ class GcsClient implements BucketClient {
 
   modifiedAt(name: string, attempt: Attempt): Promise<number | undefined> {
     return this.#unlessMissing(name, attempt, async () => {
-      // `updated` also changes with the metadata. `timeCreated` is the time at which this content was written.
+      // `updated` also changes with the metadata. `timeCreated` is the time at which this content was
+      // written.
       const [{ timeCreated }] = await this.#bucket(attempt).file(name).getMetadata();
       return timeCreated === undefined ? undefined : Date.parse(timeCreated);
     });
@@ -164,7 +167,10 @@ class GcsClient implements BucketClient {
     return uploadToGcs(this.#storage, upload, attempt);
   }
 
-  /** A missing bucket has the same status as a missing object. Unless the message is explicit, a listing decides. */
+  /**
+   * A missing bucket has the same status as a missing object. Unless the message is explicit, a listing
+   * decides.
+   */
   async #unlessMissing<T>(name: string, attempt: Attempt, request: () => Promise<T>): Promise<T | undefined> {
     try {
       return await request();

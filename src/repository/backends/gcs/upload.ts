@@ -13,8 +13,8 @@ export interface GcsUpload {
 }
 
 /**
- * Uploads an object with one multipart request, and throws errors in the form of the SDK's. The SDK's own upload cannot
- * be aborted, and has only a total time limit, which a slow link exceeds.
+ * Uploads an object with one multipart request, and throws errors in the form of the SDK's. The SDK's own
+ * upload cannot be aborted, and has only a total time limit, which a slow link exceeds.
  */
 export async function uploadToGcs(storage: Storage, upload: GcsUpload, attempt: Attempt): Promise<void> {
   const { bucket, name, bytes, ifAbsent, isAnonymous } = upload;

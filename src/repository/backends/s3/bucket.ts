@@ -30,7 +30,10 @@ const MEASURABLE_SKEW_MS = 60_000;
 
 /** The requests to one bucket of any S3-compatible store. */
 export class S3Bucket implements BucketClient {
-  /** These are close to the SDK's own pauses. S3 also answers 503 during an outage, so it gets no extra attempts. */
+  /**
+   * These are close to the SDK's own pauses. S3 also answers 503 during an outage, so it gets no extra
+   * attempts.
+   */
   readonly retries = { everyMs: 75, throttledForMs: 0, throttledEveryMs: 250 } as const;
   readonly name: string;
   readonly sdk: S3Client;
@@ -42,7 +45,10 @@ export class S3Bucket implements BucketClient {
     this.#encryption = encryptionHeaders(options.encryption);
   }
 
-  /** The store compares lock dates with its own clock. The SDK measures how far this machine's clock is from it. */
+  /**
+   * The store compares lock dates with its own clock. The SDK measures how far this machine's clock is from
+   * it.
+   */
   serverTime(): number {
     const { systemClockOffset } = this.sdk.config;
     // The measurement is only accurate to the duration of a request.
@@ -74,8 +80,8 @@ export class S3Bucket implements BucketClient {
       } catch (error) {
         const { status } = this.describe(error);
         if (status === 412) return 'exists';
-        // 409 means that another conditional write of this key was in progress. This request had no effect, and the
-        // retry sees the result of the other write.
+        // 409 means that another conditional write of this key was in progress. This request had no effect,
+        // and the retry sees the result of the other write.
         if (status !== 409 || conflicts === CONFLICTS) throw error;
       }
     }
@@ -86,8 +92,8 @@ export class S3Bucket implements BucketClient {
   }
 
   /**
-   * Returns the id of the new version. Sends a Buffer, never a stream, and names the checksum algorithm: servers check
-   * the SHA-256 only then.
+   * Returns the id of the new version. Sends a Buffer, never a stream, and names the checksum algorithm:
+   * servers check the SHA-256 only then.
    */
   async putVersion(
     name: string,

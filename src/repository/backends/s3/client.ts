@@ -13,8 +13,8 @@ export interface S3ClientOptions extends BucketOptions {
 /** Creates a client that tries each request once. Every command must be passed through `during`. */
 export function createS3Client(url: string, options: S3ClientOptions): S3Client {
   const { endpoint, region, pathStyle = endpoint !== undefined, requestTimeoutMs = 30_000 } = options;
-  // At every start, the SDK warns that it will need a newer Node in future. The lock file pins a version that runs
-  // here.
+  // At every start, the SDK warns that it will need a newer Node in future. The lock file pins a version that
+  // runs here.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const client = new S3Client({
     ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
@@ -24,7 +24,8 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
     maxAttempts: 1,
     retryMode: 'standard',
     cacheMiddleware: true,
-    // Callers check everything that they read against its own digest, so hashing it here as well would add nothing.
+    // Callers check everything that they read against its own digest, so hashing it here as well would add
+    // nothing.
     responseChecksumValidation: 'WHEN_REQUIRED',
     requestHandler: { connectionTimeout: Math.min(requestTimeoutMs, 5_000) },
   });
@@ -36,8 +37,8 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
 }
 
 /**
- * Makes a command part of an attempt. The attempt travels with the command, because the SDK builds its middleware anew
- * for every `send` that has options.
+ * Makes a command part of an attempt. The attempt travels with the command, because the SDK builds its
+ * middleware anew for every `send` that has options.
  */
 export function during<Command extends object>(attempt: Attempt, command: Command): Command {
   return Object.assign(command, { attempt });
@@ -69,7 +70,9 @@ function signByChecksum({ middlewareStack }: S3Client): void {
   );
 }
 
-/** Sends the request in place of the SDK's last step, so that the attempt sees the progress of both transfers. */
+/**
+ * Sends the request in place of the SDK's last step, so that the attempt sees the progress of both transfers.
+ */
 function reportProgress({ middlewareStack, config }: S3Client): void {
   middlewareStack.add(
     () => async (args) => {

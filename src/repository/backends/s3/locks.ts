@@ -9,8 +9,8 @@ import { DAY_MS, explainMissingLock, lockMode, type Retention } from './protecti
 import type { Lock, S3Versions } from './versions.ts';
 
 /**
- * A lock is extended this far beyond the retention period, so that most backups need no request for it. This must stay
- * below the extra day for which a prune leaves old backups alone.
+ * A lock is extended this far beyond the retention period, so that most backups need no request for it. This
+ * must stay below the extra day for which a prune leaves old backups alone.
  */
 const SLACK_MS = DAY_MS / 2;
 const PARALLEL_REQUESTS = 16;
@@ -51,7 +51,8 @@ export class S3Locks implements Locks {
   /** Returns the end of the object's lock, or `undefined` if the object does not exist. */
   async #extendOne(name: string): Promise<number | undefined> {
     const { versions, retention } = this.#deps;
-    // If a delete marker or a later version hides the object, the hidden version is the one that reads return.
+    // If a delete marker or a later version hides the object, the hidden version is the one that reads
+    // return.
     const hidden = await versions.findHidden(await versions.history(name));
     const lock = await versions.readLock(name, hidden);
     if (lock === undefined) return undefined;
@@ -62,7 +63,8 @@ export class S3Locks implements Locks {
       await this.#setLock(name, { ...lock, mode: lockMode(retention), until });
     } catch (error) {
       if (!isPortError(error, 'denied')) throw error;
-      // Another writer may have set a later date meanwhile. A store may also refuse to change the mode of a lock.
+      // Another writer may have set a later date meanwhile. A store may also refuse to change the mode of a
+      // lock.
       const current = await versions.readLock(name, hidden);
       if (current === undefined || (current.until ?? 0) >= needed) return current?.until;
       if (current.mode === undefined || current.mode === lockMode(retention)) throw error;

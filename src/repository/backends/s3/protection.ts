@@ -2,7 +2,10 @@ import type { HeadObjectCommandOutput, PutObjectCommandInput } from '@aws-sdk/cl
 import { PortError } from '../../../core/errors.ts';
 import { CORRECT_IT } from '../bucketFailures.ts';
 
-/** The metadata of objects that `put` writes. They are written without a lock, because they may be overwritten. */
+/**
+ * The metadata of objects that `put` writes. They are written without a lock, because they may be
+ * overwritten.
+ */
 export const REPLACEABLE = { 'vlog-dr': 'replaceable' } as const;
 
 /** Returns an error handler for a request that asks for a retention period. */
@@ -15,7 +18,8 @@ export function explainMissingLock(subject: string): (error: unknown) => never {
       /object ?lock|^UnknownError/i.test(error.message);
     if (!isMissing) throw error;
     const message =
-      'the bucket does not have Object Lock, which `repository.retention` requires. Enable it, or remove the setting';
+      'the bucket does not have Object Lock, which `repository.retention` requires. ' +
+      'Enable it, or remove the setting';
     throw new PortError('denied', { subject, message, hint: CORRECT_IT });
   };
 }
@@ -26,7 +30,10 @@ export interface Encryption {
   readonly kmsKeyId?: string;
 }
 
-/** How long a version cannot be deleted or overwritten. In `compliance` mode, this also binds the account's owner. */
+/**
+ * How long a version cannot be deleted or overwritten. In `compliance` mode, this also binds the account's
+ * owner.
+ */
 export interface Retention {
   readonly mode: 'governance' | 'compliance';
   readonly days: number;
@@ -64,7 +71,8 @@ export function encryptionProblems(
   const is = head.ServerSideEncryption;
   if (is !== algorithm)
     return [`Encryption with ${algorithm} was requested, but the store reports ${is ?? 'no encryption'}.`];
-  // S3 reports the ARN of the key. Only KMS could tell which key an alias refers to, so an alias is not compared.
+  // S3 reports the ARN of the key. Only KMS could tell which key an alias refers to, so an alias is not
+  // compared.
   const isComparable = kmsKeyId !== undefined && !/(^|:)alias\//.test(kmsKeyId);
   const isOtherKey = isComparable && head.SSEKMSKeyId !== undefined && !head.SSEKMSKeyId.endsWith(kmsKeyId);
   return isOtherKey ? ['It encrypts with a different key than the configured one.'] : [];

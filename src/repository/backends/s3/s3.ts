@@ -16,7 +16,9 @@ import {
 } from './protection.ts';
 import { type History, isVersioned, PARALLEL_HEADS, S3Versions, type Version } from './versions.ts';
 
-/** How long the probe locks its test object. It must exceed the 15 minutes of clock skew that S3 tolerates. */
+/**
+ * How long the probe locks its test object. It must exceed the 15 minutes of clock skew that S3 tolerates.
+ */
 const PROBE_LOCK_MS = 20 * 60_000;
 
 /** Opens `s3://bucket/prefix` without contacting the server. */
@@ -29,8 +31,9 @@ export async function openS3Repository(url: string, options: S3Options = {}): Pr
 }
 
 /**
- * Adds object versions and server-side encryption to a bucket. Some servers answer 200 to a conditional write that
- * overwrote an object, and some do so only in versioned buckets, so `probe` needs to know about versions.
+ * Adds object versions and server-side encryption to a bucket. Some servers answer 200 to a conditional write
+ * that overwrote an object, and some do so only in versioned buckets, so `probe` needs to know about
+ * versions.
  */
 class S3Repository extends BucketRepository<S3Bucket> {
   protected readonly versions: S3Versions;
@@ -43,8 +46,8 @@ class S3Repository extends BucketRepository<S3Bucket> {
   }
 
   /**
-   * In a versioned bucket, each write of a key is one version. The count is unknown without versioning, and if the
-   * server does not list versions.
+   * In a versioned bucket, each write of a key is one version. The count is unknown without versioning, and
+   * if the server does not list versions.
    */
   async timesWritten(key: string): Promise<number | undefined> {
     const { versions } = await this.history(key);
@@ -55,7 +58,9 @@ class S3Repository extends BucketRepository<S3Bucket> {
     return this.versions.history(this.prefix + key);
   }
 
-  /** Some servers accept the encryption header and ignore it, so this checks the metadata of a stored object. */
+  /**
+   * Some servers accept the encryption header and ignore it, so this checks the metadata of a stored object.
+   */
   protected override async findProblems(probeKey: string): Promise<string[]> {
     if (this.#encryption === undefined) return [];
     const key = `${probeKey}-protected`;
@@ -105,7 +110,9 @@ class LockedRepository extends S3Repository {
     if (!isProbe(key) && (await this.locks.isLocked(key)))
       throw new PortError('denied', {
         subject: `delete ${key}`,
-        message: `the object is protected for ${plural(this.#retention.days, 'day')} after the last backup that needs it (\`repository.retention\`)`,
+        message:
+          `the object is protected for ${plural(this.#retention.days, 'day')} after the last ` +
+          'backup that needs it (`repository.retention`)',
         hint: 'Run the command again after the retention period has ended.',
       });
     await super.delete(key);
@@ -129,7 +136,8 @@ class LockedRepository extends S3Repository {
         .catch(explainMissingLock(subject)),
     );
     if (written === 'exists') return 'exists';
-    // S3 treats a key behind a delete marker as absent, so the write may have landed on top of an earlier one.
+    // S3 treats a key behind a delete marker as absent, so the write may have landed on top of an earlier
+    // one.
     const first = await this.#findHidden(key).catch((cause: unknown) => {
       throw new PortError('outcomeUnknown', { subject, message: messageOf(cause), cause });
     });
@@ -140,7 +148,10 @@ class LockedRepository extends S3Repository {
     return [...(await super.findProblems(probeKey)), ...(await this.#findLockProblems(`${probeKey}-locked`))];
   }
 
-  /** Writes an object with a short retention period, which needs the same permissions and features as a backup. */
+  /**
+   * Writes an object with a short retention period, which needs the same permissions and features as a
+   * backup.
+   */
   async #findLockProblems(key: string): Promise<string[]> {
     const [subject, name, now] = [`put ${key}`, this.prefix + key, this.client.serverTime()];
     const lock = {
@@ -157,7 +168,8 @@ class LockedRepository extends S3Repository {
         return ['The bucket has no versioning, so it ignores `repository.retention`.'];
       if ((await this.versions.readLock(name))?.until === undefined)
         return [
-          'Lock dates cannot be read (s3:GetObjectRetention), so a delete marker could hide an old object that a new backup reuses.',
+          'Lock dates cannot be read (s3:GetObjectRetention), ' +
+            'so a delete marker could hide an old object that a new backup reuses.',
         ];
     } catch (error) {
       if (!isPortError(error, 'denied')) throw error;
@@ -168,7 +180,8 @@ class LockedRepository extends S3Repository {
     await this.history(key);
     return this.versions.isUnsupported
       ? [
-          'Object versions cannot be listed (s3:ListBucketVersions), so a delete marker could hide a locked backup.',
+          'Object versions cannot be listed (s3:ListBucketVersions), ' +
+            'so a delete marker could hide a locked backup.',
         ]
       : [];
   }

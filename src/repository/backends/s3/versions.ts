@@ -19,7 +19,9 @@ export interface History {
   readonly versions: readonly Version[];
 }
 
-/** The lock of one version. Its mode and date are absent if it has none, or if the account may not read them. */
+/**
+ * The lock of one version. Its mode and date are absent if it has none, or if the account may not read them.
+ */
 export interface Lock {
   readonly versionId: string | undefined;
   readonly mode: 'COMPLIANCE' | 'GOVERNANCE' | undefined;
@@ -32,22 +34,24 @@ export const PARALLEL_HEADS = 32;
 const MAX_REMEMBERED = 100_000;
 
 /**
- * A follower writes several batches of records each second, and a lock of one is extended only within minutes. Listings
- * therefore need not read the lock of every batch that a prune has deleted.
+ * A follower writes several batches of records each second, and a lock of one is extended only within
+ * minutes. Listings therefore need not read the lock of every batch that a prune has deleted.
  */
 const BATCH = /(^|\/)restate-records\/\d+\/\d{10}\/batches\//;
 
 /**
- * Reads the versions in a bucket. Object Lock protects a version from being removed, but anyone with write access can
- * still hide it behind a delete marker or a later version. A repository with retention therefore reads the oldest
- * version that is still locked, whatever has been stored on top of it.
+ * Reads the versions in a bucket. Object Lock protects a version from being removed, but anyone with write
+ * access can still hide it behind a delete marker or a later version. A repository with retention therefore
+ * reads the oldest version that is still locked, whatever has been stored on top of it.
  */
 export class S3Versions {
   readonly #bucket: S3Bucket;
   readonly #requests: Requester;
   readonly #retentionMs: number;
   readonly #heads = new Semaphore(PARALLEL_HEADS);
-  /** The hidden versions whose locks have ended. Most of them were pruned, and every listing meets them again. */
+  /**
+   * The hidden versions whose locks have ended. Most of them were pruned, and every listing meets them again.
+   */
   readonly #unlocked = new Set<string>();
   #isUnsupported = false;
 
@@ -57,7 +61,10 @@ export class S3Versions {
     this.#retentionMs = retentionMs;
   }
 
-  /** Whether the server has refused to list versions, for lack of permission or because it has no such request. */
+  /**
+   * Whether the server has refused to list versions, for lack of permission or because it has no such
+   * request.
+   */
   get isUnsupported(): boolean {
     return this.#isUnsupported;
   }
@@ -108,7 +115,8 @@ export class S3Versions {
       const firstEnd = version.storedAt + this.#retentionMs;
       if (this.#unlocked.has(id) || (BATCH.test(name) && firstEnd + DAY_MS < now)) continue;
       const lock = await this.readLock(name, version);
-      // If the date of the lock is unknown, a write-once version counts as locked for the period after it was written.
+      // If the date of the lock is unknown, a write-once version counts as locked for the period after it was
+      // written.
       const assumedEnd = lock?.isReplaceable === false && isVersioned(version) ? firstEnd : 0;
       if ((lock?.until ?? assumedEnd) > now) return version;
       if (this.#unlocked.size >= MAX_REMEMBERED) this.#unlocked.clear();
@@ -117,7 +125,10 @@ export class S3Versions {
     return undefined;
   }
 
-  /** Reads the lock of a version, by default of the current one. Returns `undefined` if the version does not exist. */
+  /**
+   * Reads the lock of a version, by default of the current one. Returns `undefined` if the version does not
+   * exist.
+   */
   async readLock(name: string, version?: Version): Promise<Lock | undefined> {
     // Only a hidden version is requested by its id, because that needs an extra permission.
     const id = version?.isCurrent === false ? version.id : undefined;

@@ -24,7 +24,10 @@ import {
 import { LIMITS } from '../../../core/limits.ts';
 import { decodeSigned, padded } from '../snapshots/format.ts';
 
-/** The manifest of a complete segment, as its key describes it. The keys alone show how far a log is backed up. */
+/**
+ * The manifest of a complete segment, as its key describes it. The keys alone show how far a log is backed
+ * up.
+ */
 export interface SegmentRef {
   readonly index: number;
   readonly logletId: LogletId;
@@ -72,14 +75,16 @@ export function segmentOfKey(key: string): SegmentRef | undefined {
   return { index: Number(index), logletId: asLogletId(loglet), from: BigInt(from), end: BigInt(end), digest };
 }
 
-/** The key of a manifest for part of a segment: the part that a restore found, or that a restore point needs. */
+/**
+ * The key of a manifest for part of a segment: the part that a restore found, or that a restore point needs.
+ */
 export function partKey(cluster: ClusterId, log: LogId, loglet: LogletId, digest: string): string {
   return `${dataPrefix(cluster, log)}parts/${loglet}-${digest}.json`;
 }
 
 /**
- * An empty object under this suffix marks an object or a manifest as *set aside*: its entries are no longer those of the
- * log. The object itself stays, because an older restore point may name it.
+ * An empty object under this suffix marks an object or a manifest as *set aside*: its entries are no longer
+ * those of the log. The object itself stays, because an older restore point may name it.
  */
 export const SET_ASIDE = '.set-aside';
 
@@ -118,8 +123,8 @@ export function dataOfKey(key: string): NamedData | undefined {
 }
 
 /**
- * Lists the objects that hold an ended segment. It is written after them, once the end is final. It contains no author
- * and no timestamp, so every backup of the same objects writes the same bytes.
+ * Lists the objects that hold an ended segment. It is written after them, once the end is final. It contains
+ * no author and no timestamp, so every backup of the same objects writes the same bytes.
  */
 const dataManifestSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -131,10 +136,13 @@ const dataManifestSchema = z.strictObject({
   start: positionSchema,
   end: positionSchema,
   /**
-   * The parts of [start, end) that are stored. They cover less if the log was already trimmed or a loss was accepted.
+   * The parts of [start, end) that are stored. They cover less if the log was already trimmed or a loss was
+   * accepted.
    */
   spans: z.array(spanSchema),
-  /** Sorted by `from`. The last object may extend beyond the end, but only its entries below the end are used. */
+  /**
+   * Sorted by `from`. The last object may extend beyond the end, but only its entries below the end are used.
+   */
   objects: z.array(spanSchema.extend({ sizeBytes: z.number().int().min(1), sha256: digestSchema })),
   digest: digestSchema,
 });
@@ -159,8 +167,8 @@ export function decodeDataManifest(bytes: Uint8Array): Decoded<DataManifest> {
  *   head     "VLD1" · u32 length · JSON {clusterId, logId, logletId, from, to}
  *   entries  u32 length · u32 CRC-32C of the payload · payload; from `from` on, without a hole
  *
- * It contains nothing else, so the same entries give the same bytes for every writer. Its SHA-256 is in its name
- * and in the manifest.
+ * It contains nothing else, so the same entries give the same bytes for every writer. Its SHA-256 is in its
+ * name and in the manifest.
  */
 const MAGIC = 0x564c4431;
 const HEAD_BYTES = 8;

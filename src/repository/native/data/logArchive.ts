@@ -39,9 +39,10 @@ type EndedSegment = Pick<Segment, 'index' | 'logletId' | 'start'> & { readonly e
 type Contents = { readonly spans: readonly Span[]; readonly objects: readonly DataObject[] };
 
 /**
- * The entries of one cluster's logs in a repository. Objects are immutable, content-addressed and created only if
- * absent, so two processes that back up the same entries write the same objects. As docs/formats.md specifies, a
- * manifest is written after the objects that it names. Every read verifies digests. Calls may throw `PortError`.
+ * The entries of one cluster's logs in a repository. Objects are immutable, content-addressed and created
+ * only if absent, so two processes that back up the same entries write the same objects. As docs/formats.md
+ * specifies, a manifest is written after the objects that it names. Every read verifies digests. Calls may
+ * throw `PortError`.
  */
 export class LogArchive {
   readonly repository: Repository;
@@ -95,8 +96,8 @@ export class LogArchive {
   }
 
   /**
-   * Stops counting these objects as the loglet's backup, and its manifests with them. The manifests go first, because a
-   * backup skips a segment that has one. Idempotent.
+   * Stops counting these objects as the loglet's backup, and its manifests with them. The manifests go first,
+   * because a backup skips a segment that has one. Idempotent.
    */
   async setAside(logId: LogId, logletId: LogletId, objects: readonly DataObject[]): Promise<void> {
     const manifests = (await this.segments(logId)).filter((ref) => ref.logletId === logletId);
@@ -164,8 +165,8 @@ export class LogArchive {
   }
 
   /**
-   * Writes a manifest for the part of a segment that a restore point needs. The segment may still grow, so the key does
-   * not mark it as complete.
+   * Writes a manifest for the part of a segment that a restore point needs. The segment may still grow, so
+   * the key does not mark it as complete.
    */
   async putPart(
     logId: LogId,
@@ -249,7 +250,9 @@ function gone(key: string): PortError {
   return new PortError('notFound', { subject: `read ${key}`, message: 'the object does not exist' });
 }
 
-/** An LRU cache, so that a sequential reader does not fetch the same value again. Failed loads are not cached. */
+/**
+ * An LRU cache, so that a sequential reader does not fetch the same value again. Failed loads are not cached.
+ */
 class Recent<K, V> {
   readonly #most: number;
   readonly #held = new Map<K, Promise<V>>();

@@ -43,9 +43,9 @@ export interface LogFence {
 }
 
 /**
- * Writes a fence at the key of the next snapshot of each of `generations`, and of every generation that the log has in
- * the repository (protocol §5). Idempotent: an existing fence suffices, whichever recovery wrote it. Throws
- * `E_STALE_GENERATION` if the repository knows a later recovery.
+ * Writes a fence at the key of the next snapshot of each of `generations`, and of every generation that the
+ * log has in the repository (protocol §5). Idempotent: an existing fence suffices, whichever recovery wrote
+ * it. Throws `E_STALE_GENERATION` if the repository knows a later recovery.
  */
 export async function fenceLog(
   writer: SnapshotWriter,
@@ -78,7 +78,9 @@ async function fenceGeneration(writer: SnapshotWriter, last: SnapshotRef, recove
     ref = { ...ref, version: there.kind === 'opening' ? there.generationStart : ref.version + 1 };
   }
   throw new DrError('E_REPOSITORY_UNSAFE', {
-    message: `Could not close ${describeRef(ref)} in ${writer.repository.url}, because another process kept writing there. Generations that were already closed stay closed.`,
+    message:
+      `Could not close ${describeRef(ref)} in ${writer.repository.url}, ` +
+      'because another process kept writing there. Generations that were already closed stay closed.',
   });
 }
 
@@ -86,7 +88,9 @@ function assertLatest(writer: SnapshotWriter, recovery: Generation, known: reado
   const greatest = greatestGeneration(known);
   if (greatest === undefined || compareGenerations(greatest, recovery) <= 0) return;
   throw new DrError('E_STALE_GENERATION', {
-    message: `${writer.repository.url} contains generation ${describeGeneration(greatest)}, which is later than this recovery's generation, ${describeGeneration(recovery)}.`,
+    message:
+      `${writer.repository.url} contains generation ${describeGeneration(greatest)}, ` +
+      `which is later than this recovery's generation, ${describeGeneration(recovery)}.`,
     context: { held: greatest, ours: recovery },
   });
 }
@@ -119,14 +123,16 @@ export async function claimGeneration(writer: SnapshotWriter, generation: Genera
     : { outcome: 'held', by: held.recoveryId };
 }
 
-/** Lists every generation number that a recovery has claimed, ascending, whether or not its claim can be read. */
+/**
+ * Lists every generation number that a recovery has claimed, ascending, whether or not its claim can be read.
+ */
 export async function claimedNumbers({ repository, clusterId }: SnapshotStore): Promise<number[]> {
   return await listed(repository, generationsPrefix(clusterId), parseClaimNumber);
 }
 
 /**
- * Returns the generations that claimed these numbers. Throws if a claim is unreadable, because its number is still
- * taken.
+ * Returns the generations that claimed these numbers. Throws if a claim is unreadable, because its number is
+ * still taken.
  */
 export async function claims(store: SnapshotStore, numbers: readonly number[]): Promise<Generation[]> {
   const found: Generation[] = [];
@@ -153,8 +159,12 @@ function claimIn(store: SnapshotStore, key: string, decoded: Decoded<ClaimDocume
 
 function badClaim(store: SnapshotStore, key: string, problem: string): DrError {
   return new DrError('E_BAD_SNAPSHOT', {
-    message: `Cannot read the claim ${key} in ${store.repository.url}. ${problem} Its generation number is treated as taken.`,
-    hint: 'Inspect that object, and run `vlog-dr backups verify` to check whether other objects are damaged too.',
+    message:
+      `Cannot read the claim ${key} in ${store.repository.url}. ` +
+      `${problem} Its generation number is treated as taken.`,
+    hint:
+      'Inspect that object, ' +
+      'and run `vlog-dr backups verify` to check whether other objects are damaged too.',
     context: { key },
   });
 }

@@ -24,8 +24,8 @@ export interface SnapshotRef {
 }
 
 /**
- * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in `docs/formats.md`, because
- * other tools may read a repository that we wrote.
+ * Numbers in keys are padded so that keys sort in numeric order. The keys are specified in `docs/formats.md`,
+ * because other tools may read a repository that we wrote.
  */
 const GENERATION_DIGITS = 10;
 const VERSION_DIGITS = 16;
@@ -57,7 +57,10 @@ export function documentKey(cluster: ClusterId, ref: SnapshotRef): string {
 }
 
 function versionPath({ generation, version }: Omit<SnapshotRef, 'logId'>): string {
-  return `${padded(generation.number, GENERATION_DIGITS)}-${generation.recoveryId}/${padded(version, VERSION_DIGITS)}`;
+  return (
+    `${padded(generation.number, GENERATION_DIGITS)}-${generation.recoveryId}/` +
+    `${padded(version, VERSION_DIGITS)}`
+  );
 }
 
 /** The keys of the two copies of a part. `of` is any snapshot that lists the part. */
@@ -70,7 +73,9 @@ export function partKeys(
   return [`${name}-a.json`, `${name}-b.json`];
 }
 
-/** Identifies the snapshot for which a part was written. Returns `undefined` if the key is not that of a part. */
+/**
+ * Identifies the snapshot for which a part was written. Returns `undefined` if the key is not that of a part.
+ */
 export function refOfPartKey(cluster: ClusterId, key: string): SnapshotRef | undefined {
   const [, path] = /^clusters\/[^/]+\/chain-parts\/(.+)-[0-9a-f]{64}-[ab]\.json$/.exec(key) ?? [];
   return path === undefined ? undefined : refOfKey(cluster, `${logsPrefix(cluster)}${path}.json`);
@@ -108,7 +113,10 @@ const place = {
 };
 const made = { takenAt: z.number().int().min(0), writtenBy: z.string().max(256), digest: digestSchema };
 
-/** One version of a chain. `previous` links it to the preceding snapshot, so altering the history breaks a link. */
+/**
+ * One version of a chain. `previous` links it to the preceding snapshot, so altering the history breaks a
+ * link.
+ */
 const snapshotSchema = z.strictObject({
   kind: z.literal('snapshot'),
   ...place,
@@ -123,7 +131,9 @@ const snapshotSchema = z.strictObject({
 
 const segmentIndex = z.number().int().min(0);
 
-/** A part holds the segments with the indexes [from, to). `version` is the snapshot for which it was written. */
+/**
+ * A part holds the segments with the indexes [from, to). `version` is the snapshot for which it was written.
+ */
 const partRefSchema = z.strictObject({
   version: versionSchema,
   from: segmentIndex,
@@ -139,7 +149,10 @@ export const partSchema = z.strictObject({
   packed: z.string(),
 });
 
-/** The stored form of a long chain's snapshot. Its segments are those of `parts`, followed by those in `packed`. */
+/**
+ * The stored form of a long chain's snapshot. Its segments are those of `parts`, followed by those in
+ * `packed`.
+ */
 const compactSnapshotSchema = snapshotSchema.omit({ chain: true }).extend({
   schemaVersion: z.literal(2),
   head: chainHeadSchema,
@@ -160,7 +173,9 @@ const fenceSchema = z.strictObject({
   ...made,
 });
 
-/** The first object of a generation, at version 0. It records the version of the generation's first snapshot. */
+/**
+ * The first object of a generation, at version 0. It records the version of the generation's first snapshot.
+ */
 const openingSchema = z.strictObject({
   kind: z.literal('opening'),
   ...place,
@@ -170,8 +185,8 @@ const openingSchema = z.strictObject({
 });
 
 /**
- * Occupies the key of a version that is no longer available anywhere. This keeps writers in order: the writer of that
- * version cannot store it later, after the generation was fenced.
+ * Occupies the key of a version that is no longer available anywhere. This keeps writers in order: the writer
+ * of that version cannot store it later, after the generation was fenced.
  */
 const gapSchema = z.strictObject({
   kind: z.literal('gap'),
@@ -208,7 +223,10 @@ export function encodeDocument(document: object): Uint8Array {
   return new TextEncoder().encode(toJson(document));
 }
 
-/** Decodes an object under `logs/`. A compact snapshot is returned as stored; `assembleSnapshot` reads its chain. */
+/**
+ * Decodes an object under `logs/`. A compact snapshot is returned as stored; `assembleSnapshot` reads its
+ * chain.
+ */
 export function decodeLogDocument(bytes: Uint8Array): Decoded<LogDocument | CompactSnapshot> {
   if (bytes.length > DOCUMENT_BYTES) return TOO_LARGE;
   const text = new TextDecoder().decode(bytes);

@@ -6,12 +6,13 @@ import { describeRef, type SnapshotStore } from './read.ts';
 import type { Previous } from './writeParts.ts';
 
 /**
- * Throws if a chain is on another branch than a stored snapshot of its generation (protocol §5, one history per
- * generation).
+ * Throws if a chain is on another branch than a stored snapshot of its generation (protocol §5, one history
+ * per generation).
  *
- * A rebuild reads only the newest snapshot, and concludes that a loglet which it lacks was never activated. Create-if-absent
- * alone does not guarantee that. A restored older register first collides with the stored versions, but each trim
- * raises its version, until it reaches a free key. Its snapshot would then hide the loglets of the earlier ones.
+ * A rebuild reads only the newest snapshot, and concludes that a loglet which it lacks was never activated.
+ * Create-if-absent alone does not guarantee that. A restored older register first collides with the stored
+ * versions, but each trim raises its version, until it reaches a free key. Its snapshot would then hide the
+ * loglets of the earlier ones.
  */
 export function assertSameHistory(store: SnapshotStore, chain: Chain, stored: Previous | undefined): void {
   if (stored === undefined || !sameGeneration(stored.generation, chain.generation)) return;
@@ -21,7 +22,11 @@ export function assertSameHistory(store: SnapshotStore, chain: Chain, stored: Pr
   const tip = earlier.at(-1);
   if (tip === undefined || descendsFrom(later, tip)) return;
   throw new DrError('E_CONTRADICTION', {
-    message: `${store.repository.url} holds another history of ${describeRef(stored)}. That snapshot ends with loglet ${theirs.at(-1)?.logletId}, and version ${chain.version} of the register is on a different branch, which ends with ${lastSegment(chain).logletId}. The register may have been restored from an older copy. No snapshot of it was written.`,
+    message:
+      `${store.repository.url} holds another history of ${describeRef(stored)}. ` +
+      `That snapshot ends with loglet ${theirs.at(-1)?.logletId}, and version ${chain.version} ` +
+      `of the register is on a different branch, which ends with ${lastSegment(chain).logletId}. ` +
+      'The register may have been restored from an older copy. No snapshot of it was written.',
     hint: 'Run `vlog-dr assess` to compare the register with the repository and the servers.',
     context: { logId: chain.logId, version: chain.version, storedVersion: stored.version },
   });
@@ -35,8 +40,8 @@ function listSegments(stored: Previous): readonly Segment[] {
 }
 
 /**
- * A loglet determines all of its ancestors, so one comparison suffices however long the chain is. If a trim has removed
- * the loglet's index from the chain, only its start can be compared.
+ * A loglet determines all of its ancestors, so one comparison suffices however long the chain is. If a trim
+ * has removed the loglet's index from the chain, only its start can be compared.
  */
 function descendsFrom(segments: readonly Segment[], { index, logletId, start }: Segment): boolean {
   const [first] = segments;

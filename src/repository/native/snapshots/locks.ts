@@ -20,8 +20,8 @@ import {
 import { findDocument, findLastSnapshot, refsByLog, type SnapshotStore } from './read.ts';
 
 /**
- * Extends the locks of everything that a recovery from the newest backup of a native cluster reads, however long ago it
- * was written. Without Object Lock, it makes no request.
+ * Extends the locks of everything that a recovery from the newest backup of a native cluster reads, however
+ * long ago it was written. Without Object Lock, it makes no request.
  */
 export async function lockNewestBackup(store: SnapshotStore): Promise<void> {
   const { repository, clusterId } = store;
@@ -34,7 +34,10 @@ export async function lockNewestBackup(store: SnapshotStore): Promise<void> {
   await pool.end();
 }
 
-/** Extends the locks of the manifests and entries that a restore point lists. Call it before the point is written. */
+/**
+ * Extends the locks of the manifests and entries that a restore point lists. Call it before the point is
+ * written.
+ */
 export async function lockPointData(
   repository: Repository,
   { cluster, logs }: Pick<NativePoint, 'cluster' | 'logs'>,
@@ -66,7 +69,8 @@ async function listClusterKeys(repository: Repository, clusterId: ClusterId): Pr
 async function listLogKeys(store: SnapshotStore, refs: readonly SnapshotRef[]): Promise<string[]> {
   const { repository, clusterId } = store;
   const newest = await findLastSnapshot(store, refs);
-  // A prune keeps the opening of each generation and the fence at its end, because they prove where it begins and ends.
+  // A prune keeps the opening of each generation and the fence at its end, because they prove where it begins
+  // and ends.
   const bounds = refs.filter((ref, index) => ref.version === 0 || (refs[index + 1]?.version ?? 0) === 0);
   const keys: string[] = [];
   for (const ref of bounds) {

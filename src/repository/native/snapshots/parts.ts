@@ -17,14 +17,14 @@ import {
 } from './format.ts';
 
 /**
- * The snapshots of a long chain share its older segments (docs/formats.md, "Snapshots of long chains"). Those segments are
- * stored in *parts*, and a snapshot holds only the newest segments and a list of parts.
+ * The snapshots of a long chain share its older segments (docs/formats.md, "Snapshots of long chains"). Those
+ * segments are stored in *parts*, and a snapshot holds only the newest segments and a list of parts.
  *
- * Parts cover aligned ranges of segment indexes, and four parts of one size are replaced by one of the next size. Each
- * segment is therefore written at most once for each size, and a snapshot lists only a few parts.
+ * Parts cover aligned ranges of segment indexes, and four parts of one size are replaced by one of the next
+ * size. Each segment is therefore written at most once for each size, and a snapshot lists only a few parts.
  *
- * Many snapshots depend on one part, so each part is stored twice. One damaged or missing object then never makes more
- * than one snapshot unusable.
+ * Many snapshots depend on one part, so each part is stored twice. One damaged or missing object then never
+ * makes more than one snapshot unusable.
  */
 const PART_SIZES = [4_096, 1_024, 256, 64];
 
@@ -36,7 +36,9 @@ export interface PartStore {
   readonly clusterId: ClusterId;
   /** Set while many snapshots are read in sequence, so that the parts that they share are fetched once. */
   readonly partCache?: Map<string, Promise<FoundPart>>;
-  /** Set together with `partCache`. It holds the segments that recent snapshots stored outside their parts. */
+  /**
+   * Set together with `partCache`. It holds the segments that recent snapshots stored outside their parts.
+   */
   readonly recentSegments?: Map<number, Segment>;
 }
 
@@ -51,7 +53,9 @@ export const digestSegments: (segments: Segments) => string = digestsOnce<Segmen
   (segments) => segments,
 ).of;
 
-/** Divides the older segments of a chain into the ranges of its parts. The last segment is never in a part. */
+/**
+ * Divides the older segments of a chain into the ranges of its parts. The last segment is never in a part.
+ */
 export function partRanges(chain: Chain): IndexRange[] {
   const first = chain.segments[0]?.index ?? 0;
   const last = lastSegment(chain).index;
@@ -124,8 +128,8 @@ function readParts(store: PartStore, stored: CompactSnapshot): Promise<FoundPart
 const RECENT_SEGMENTS = 128;
 
 /**
- * Successive snapshots repeat their newest segments. Using one object for equal segments means that each is serialized
- * only once for all digests and comparisons.
+ * Successive snapshots repeat their newest segments. Using one object for equal segments means that each is
+ * serialized only once for all digests and comparisons.
  */
 function shareSegments({ recentSegments }: PartStore, segments: Segments): Segments {
   if (recentSegments === undefined) return segments;
@@ -138,7 +142,10 @@ function shareSegments({ recentSegments }: PartStore, segments: Segments): Segme
   });
 }
 
-/** Compares decoded JSON. It is several times as fast as `isDeepStrictEqual`, which handles every kind of object. */
+/**
+ * Compares decoded JSON. It is several times as fast as `isDeepStrictEqual`, which handles every kind of
+ * object.
+ */
 function isSameData(one: unknown, other: unknown): boolean {
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;

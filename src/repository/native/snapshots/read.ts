@@ -22,7 +22,10 @@ import { assembleSnapshot, type PartStore } from './parts.ts';
 
 export type SnapshotStore = PartStore;
 
-/** A stored document, or the reason why the object is not a valid one. A damaged document never hides the others. */
+/**
+ * A stored document, or the reason why the object is not a valid one. A damaged document never hides the
+ * others.
+ */
 export type Found<Document = LogDocument> =
   | { readonly ref: SnapshotRef; readonly document: Document; readonly sizeBytes: number }
   | {
@@ -45,7 +48,9 @@ export async function findDocument(store: SnapshotStore, ref: SnapshotRef): Prom
   return 'stored' in found && (await read()) === undefined ? undefined : found;
 }
 
-/** Checks the digests, and that the document's fields match its key. Reads the parts of a compact snapshot. */
+/**
+ * Checks the digests, and that the document's fields match its key. Reads the parts of a compact snapshot.
+ */
 export async function examine(store: SnapshotStore, ref: SnapshotRef, bytes: Uint8Array): Promise<Found> {
   const decoded = decodeLogDocument(bytes);
   if (!decoded.ok) return { ref, problem: decoded.problem };
@@ -116,7 +121,9 @@ export async function* loggedIds(store: SnapshotStore): AsyncIterable<LogId> {
   }
 }
 
-/** Lists the documents of all logs in one pass, and yields them log by log, in the order of `documentRefs`. */
+/**
+ * Lists the documents of all logs in one pass, and yields them log by log, in the order of `documentRefs`.
+ */
 export async function* refsByLog(store: SnapshotStore): AsyncIterable<[LogId, SnapshotRef[]]> {
   let refs: SnapshotRef[] = [];
   for await (const key of store.repository.list(logsPrefix(store.clusterId))) {
@@ -145,7 +152,9 @@ export function badSnapshot(store: SnapshotStore, ref: SnapshotRef, problem: str
 
 export function fenced(store: SnapshotStore, ref: SnapshotRef, recovery: Generation): DrError {
   return new DrError('E_FENCED', {
-    message: `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. That chain can no longer be extended.`,
+    message:
+      `Recovery ${describeGeneration(recovery)} closed ${describeRef(ref)} in ${store.repository.url}. ` +
+      'That chain can no longer be extended.',
     effect: NOTHING_WRITTEN,
     context: { logId: ref.logId, version: ref.version, recovery },
   });
@@ -157,7 +166,9 @@ export function contradiction(
   digests: { ours: string; theirs: string },
 ): DrError {
   return new DrError('E_CONTRADICTION', {
-    message: `${store.repository.url} holds a different chain for ${describeRef(ref)}: its digest is ${digests.theirs}, and this chain's is ${digests.ours}.`,
+    message:
+      `${store.repository.url} holds a different chain for ${describeRef(ref)}: ` +
+      `its digest is ${digests.theirs}, and this chain's is ${digests.ours}.`,
     effect: NOTHING_WRITTEN,
     context: { logId: ref.logId, version: ref.version, ...digests },
   });
@@ -165,7 +176,9 @@ export function contradiction(
 
 export function givenUp(ref: SnapshotRef, by: string): DrError {
   return new DrError('E_SNAPSHOT_GAP', {
-    message: `The snapshot of ${describeRef(ref)} was marked as skipped by ${by}, which had a later version. Do not use this version; read the register again.`,
+    message:
+      `The snapshot of ${describeRef(ref)} was marked as skipped by ${by}, which had a later version. ` +
+      'Do not use this version; read the register again.',
     context: { logId: ref.logId, version: ref.version },
   });
 }

@@ -47,8 +47,8 @@ import { removeUnusedParts } from './writeParts.ts';
 const DOCUMENTS_AHEAD = 32;
 
 /**
- * The chains of one cluster in a repository. Objects are immutable and written with create-if-absent, and every read
- * checks digests. Calls may throw `PortError`, or `DrError` if an operator has to decide.
+ * The chains of one cluster in a repository. Objects are immutable and written with create-if-absent, and
+ * every read checks digests. Calls may throw `PortError`, or `DrError` if an operator has to decide.
  */
 export class Snapshots {
   readonly repository: Repository;
@@ -63,8 +63,8 @@ export class Snapshots {
   }
 
   /**
-   * Idempotent. When it resolves, this version and all lower versions of its generation are durable in the repository.
-   * Nothing was written at this version if it throws one of these errors:
+   * Idempotent. When it resolves, this version and all lower versions of its generation are durable in the
+   * repository. Nothing was written at this version if it throws one of these errors:
    *
    *   - `E_FENCED`: a recovery closed the generation.
    *   - `E_CONTRADICTION`: a different chain has that version, or the stored snapshots are of another branch.
@@ -74,7 +74,9 @@ export class Snapshots {
     return ensureSnapshot(this.#writer, chain, options);
   }
 
-  /** Returns the newest snapshot of the highest generation, even if it is damaged and an older one is intact. */
+  /**
+   * Returns the newest snapshot of the highest generation, even if it is damaged and an older one is intact.
+   */
   newest(logId: LogId): Promise<SnapshotItem | undefined> {
     return newestSnapshot(this.#writer, logId);
   }
@@ -92,8 +94,8 @@ export class Snapshots {
   }
 
   /**
-   * Lists all documents, including fences, openings and gaps, oldest first. It reads a few documents ahead. `listed`
-   * saves a request if the caller has the log's entry of `listDocuments`.
+   * Lists all documents, including fences, openings and gaps, oldest first. It reads a few documents ahead.
+   * `listed` saves a request if the caller has the log's entry of `listDocuments`.
    */
   async *documents(logId: LogId, listed?: readonly SnapshotRef[]): AsyncIterable<Found> {
     const store = { ...this.#writer, partCache: new Map(), recentSegments: new Map() };
@@ -129,14 +131,18 @@ export class Snapshots {
     return refsByLog(this.#writer);
   }
 
-  /** Checks whether the repository has any document of this log. If it does, an empty register must have been lost. */
+  /**
+   * Checks whether the repository has any document of this log. If it does, an empty register must have been
+   * lost.
+   */
   async knows(logId: LogId): Promise<boolean> {
     return (await documentRefs(this.#writer, logId)).length > 0;
   }
 
   /**
-   * Saves a chain that a register held but that is not part of the repository's history, so that operators can compare
-   * the two histories. It is not a snapshot, and is never restored from. Idempotent. Returns the object's key.
+   * Saves a chain that a register held but that is not part of the repository's history, so that operators
+   * can compare the two histories. It is not a snapshot, and is never restored from. Idempotent. Returns the
+   * object's key.
    */
   async keepDivergent(chain: Chain): Promise<string> {
     const { clusterId, clock, writtenBy } = this.#writer;
@@ -159,7 +165,9 @@ export class Snapshots {
     return key;
   }
 
-  /** Returns the number of writes to a snapshot's key, if the repository can tell. It should never exceed one. */
+  /**
+   * Returns the number of writes to a snapshot's key, if the repository can tell. It should never exceed one.
+   */
   async timesWritten(ref: SnapshotRef): Promise<number | undefined> {
     return await this.repository.timesWritten?.(documentKey(this.#writer.clusterId, ref));
   }
@@ -173,7 +181,10 @@ export class Snapshots {
     return documentKey(this.#writer.clusterId, ref);
   }
 
-  /** Deletes a snapshot. Idempotent. The caller must have checked that it is not the newest snapshot of its log. */
+  /**
+   * Deletes a snapshot. Idempotent. The caller must have checked that it is not the newest snapshot of its
+   * log.
+   */
   remove(ref: SnapshotRef): Promise<void> {
     return this.repository.delete(documentKey(this.#writer.clusterId, ref));
   }
@@ -184,9 +195,9 @@ export class Snapshots {
   }
 
   /**
-   * Closes every generation before `recovery` to its writers. A chain that the repository does not list now was never
-   * activated in such a generation, and never will be. `seen` has the generations that servers or the register
-   * reported.
+   * Closes every generation before `recovery` to its writers. A chain that the repository does not list now
+   * was never activated in such a generation, and never will be. `seen` has the generations that servers or
+   * the register reported.
    */
   async fence(logId: LogId, recovery: Generation, seen: readonly Generation[] = []): Promise<LogFence> {
     const claimed = await claims(this.#writer, await this.claimedNumbers());
@@ -201,7 +212,10 @@ export class Snapshots {
     return claimGeneration(this.#writer, generation);
   }
 
-  /** Returns the claimed generation numbers, ascending. A number stays claimed even if its claim is unreadable. */
+  /**
+   * Returns the claimed generation numbers, ascending. A number stays claimed even if its claim is
+   * unreadable.
+   */
   claimedNumbers(): Promise<number[]> {
     return claimedNumbers(this.#writer);
   }

@@ -37,10 +37,11 @@ import { type Previous, prepareSnapshot, restoreParts } from './writeParts.ts';
  *   2. Write every missing lower version, ascending. Mark a version that is no longer available as a gap.
  *   3. Write the version itself, and read it back.
  *
- * A recovery that occupies the version after the newest one (or the opening) therefore stops every slower writer. The
- * writer cannot get past that key, whichever version it meant to write.
+ * A recovery that occupies the version after the newest one (or the opening) therefore stops every slower
+ * writer. The writer cannot get past that key, whichever version it meant to write.
  *
- * Each snapshot must also continue the previous one, so the newest snapshot accounts for the whole generation.
+ * Each snapshot must also continue the previous one, so the newest snapshot accounts for the whole
+ * generation.
  */
 export interface EnsureOptions {
   /** Returns an earlier value of the register from the same generation, if it is still available. */
@@ -50,8 +51,8 @@ export interface EnsureOptions {
   /** Must resolve before anything is written. It runs concurrently with the lookup of existing documents. */
   readonly guard?: () => Promise<void>;
   /**
-   * The snapshot of the previous version, if the caller has just written it. The lookups are then skipped, and the
-   * write itself reveals an existing document. Use this only if create-if-absent is reliable.
+   * The snapshot of the previous version, if the caller has just written it. The lookups are then skipped,
+   * and the write itself reveals an existing document. Use this only if create-if-absent is reliable.
    */
   readonly after?: SnapshotDocument | undefined;
   /** Whether to read the snapshot back and check its digests. Defaults to true. */
@@ -99,7 +100,10 @@ export async function ensureSnapshot(
   return { ref, added: lower.added, gaps: lower.gaps, ...snapshot };
 }
 
-/** If copies of the parts of this chain's snapshot are missing, writes them again and reads the snapshot once more. */
+/**
+ * If copies of the parts of this chain's snapshot are missing, writes them again and reads the snapshot once
+ * more.
+ */
 async function withPartsRestored(writer: SnapshotWriter, chain: Chain, found: Found): Promise<Found> {
   const snapshot = 'problem' in found ? found.stored : found.document;
   if (snapshot?.kind !== 'snapshot' || snapshot.chainDigest !== chainDigest(chain)) return found;
@@ -186,7 +190,9 @@ async function lowerChain(chain: Chain, version: number, options: EnsureOptions)
   if (fits) return lower;
   if (options.fillGaps === true) return undefined;
   throw new DrError('E_SNAPSHOT_GAP', {
-    message: `Version ${chain.version} of log ${chain.logId} was not written to the repository, because version ${version} is missing there and was not supplied. The chain itself is intact.`,
+    message:
+      `Version ${chain.version} of log ${chain.logId} was not written to the repository, ` +
+      `because version ${version} is missing there and was not supplied. The chain itself is intact.`,
     context: { logId: chain.logId, missing: version },
   });
 }
@@ -233,7 +239,10 @@ function assertHolds(writer: SnapshotWriter, chain: Chain, there: LogDocument): 
   });
 }
 
-/** Like `sound`, but accepts a snapshot whose parts are unreadable. Writing the next version does not need them. */
+/**
+ * Like `sound`, but accepts a snapshot whose parts are unreadable. Writing the next version does not need
+ * them.
+ */
 export function intactObject(writer: SnapshotWriter, found: Found): LogDocument | CompactSnapshot {
   return ('problem' in found ? found.stored : undefined) ?? sound(writer, found);
 }
@@ -241,7 +250,9 @@ export function intactObject(writer: SnapshotWriter, found: Found): LogDocument 
 function assertOurs(writer: SnapshotWriter, chain: Chain): void {
   if (chain.clusterId === writer.clusterId) return;
   throw new DrError('E_WRONG_CLUSTER', {
-    message: `The chain of log ${chain.logId} belongs to cluster ${chain.clusterId}, not to ${writer.clusterId}.`,
+    message:
+      `The chain of log ${chain.logId} belongs to cluster ${chain.clusterId}, ` +
+      `not to ${writer.clusterId}.`,
     effect: NOTHING_WRITTEN,
   });
 }

@@ -31,13 +31,15 @@ import {
 import { badSnapshot, documentRefs, type SnapshotStore } from './read.ts';
 
 /**
- * A snapshot holds its whole chain as plain JSON up to this size, about 200 segments, because earlier releases read only
- * that form.
+ * A snapshot holds its whole chain as plain JSON up to this size, about 200 segments, because earlier
+ * releases read only that form.
  */
 const PLAIN_BYTES = 96 * 1024;
 const AT_ONCE = 8;
 
-/** The snapshot before the one that is being written. It is a `CompactSnapshot` if its parts are unreadable. */
+/**
+ * The snapshot before the one that is being written. It is a `CompactSnapshot` if its parts are unreadable.
+ */
 export type Previous = SnapshotDocument | CompactSnapshot;
 
 export interface PreparedSnapshot {
@@ -82,8 +84,8 @@ interface StoredPart {
 }
 
 /**
- * A snapshot lists only parts of its predecessor, and parts that it writes under its own version. `removeUnusedParts`
- * depends on this rule.
+ * A snapshot lists only parts of its predecessor, and parts that it writes under its own version.
+ * `removeUnusedParts` depends on this rule.
  */
 async function storeParts(
   writer: SnapshotWriter,
@@ -94,7 +96,8 @@ async function storeParts(
     range,
     reused: findReusable(writer, chain, range, previous),
   }));
-  // A follower never reads its previous snapshot again, so the older parts are checked whenever a part is added.
+  // A follower never reads its previous snapshot again, so the older parts are checked whenever a part is
+  // added.
   const isChecked = wanted.some(({ reused }) => reused === undefined);
   const isIntact = async (part: PartRef): Promise<boolean> =>
     !isChecked || (await readPart(writer, chain, part)).damagedCopies.length === 0;
@@ -105,7 +108,10 @@ async function storeParts(
   );
 }
 
-/** Finds the previous snapshot's part for a range, unless a segment in it has changed or a copy of it is damaged. */
+/**
+ * Finds the previous snapshot's part for a range, unless a segment in it has changed or a copy of it is
+ * damaged.
+ */
 function findReusable(
   { clusterId }: SnapshotStore,
   chain: Chain,
@@ -141,8 +147,8 @@ async function createCopies(
 }
 
 /**
- * Writes the missing copies of a snapshot's parts again, from the other copy or from the snapshot's chain. A damaged copy
- * is never overwritten; it is restored after an operator has deleted it.
+ * Writes the missing copies of a snapshot's parts again, from the other copy or from the snapshot's chain. A
+ * damaged copy is never overwritten; it is restored after an operator has deleted it.
  */
 export async function restoreParts(
   store: SnapshotStore,
@@ -157,11 +163,11 @@ export async function restoreParts(
 }
 
 /**
- * Deletes the parts that no snapshot of the log lists. It deletes nothing if a document is unreadable, because that
- * document may list any part.
+ * Deletes the parts that no snapshot of the log lists. It deletes nothing if a document is unreadable,
+ * because that document may list any part.
  *
- * This is safe while snapshots are being written. A new snapshot lists only the parts of the newest snapshot, which are
- * kept, and parts of a later version, which are kept too.
+ * This is safe while snapshots are being written. A new snapshot lists only the parts of the newest snapshot,
+ * which are kept, and parts of a later version, which are kept too.
  */
 export async function removeUnusedParts(store: SnapshotStore, logId: LogId): Promise<void> {
   const { repository, clusterId } = store;

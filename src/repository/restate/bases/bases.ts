@@ -21,8 +21,9 @@ const TIME_DIGITS = 16;
 const PARALLEL_REQUESTS = 16;
 
 /**
- * The bases of one Restate cluster. A base is a document that lists the chunks of its snapshot files. A chunk is named
- * after its SHA-256, so bases share the chunks that they have in common. Calls may throw `PortError`.
+ * The bases of one Restate cluster. A base is a document that lists the chunks of its snapshot files. A chunk
+ * is named after its SHA-256, so bases share the chunks that they have in common. Calls may throw
+ * `PortError`.
  */
 export class Bases {
   readonly repository: Repository;
@@ -64,7 +65,9 @@ export class Bases {
     const [missing] = await this.findMissingChunks(base);
     if (missing !== undefined)
       throw new DrError('E_BAD_DATA', {
-        message: `${missing} disappeared from ${this.repository.url} while the snapshots were being copied. No base was written.`,
+        message:
+          `${missing} disappeared from ${this.repository.url} while the snapshots were being copied. ` +
+          'No base was written.',
         hint: 'Run the command again.',
       });
     await createObject(this.repository, this.refOf(base).key, encodeDocument(base));
@@ -72,9 +75,9 @@ export class Bases {
   }
 
   /**
-   * Deletes bases, and then the chunks that only they used and the given orphans. Other chunks that no base lists are
-   * kept, because a base that is being taken may need them. If a remaining base is unreadable, no chunk is deleted.
-   * Returns the deleted keys.
+   * Deletes bases, and then the chunks that only they used and the given orphans. Other chunks that no base
+   * lists are kept, because a base that is being taken may need them. If a remaining base is unreadable, no
+   * chunk is deleted. Returns the deleted keys.
    */
   async remove(refs: readonly BaseRef[], orphans: readonly string[] = []): Promise<string[]> {
     const unused = new Set(orphans);

@@ -6,8 +6,8 @@ import type { SetBackups } from '../registerSets.ts';
 import { type Origin, originKey, readOrigin } from './origins.ts';
 
 /**
- * The backups that one cluster wrote under one fingerprint. A restore gives the cluster a new fingerprint, and so begins a
- * new branch.
+ * The backups that one cluster wrote under one fingerprint. A restore gives the cluster a new fingerprint,
+ * and so begins a new branch.
  */
 export interface Branch {
   readonly fingerprint: bigint;
@@ -31,8 +31,8 @@ export async function listAncestry(repository: Repository, newest: bigint): Prom
 }
 
 /**
- * Lists the ancestry of a branch, oldest first, followed by the other branches that restores have made from any of them.
- * The latter belong to other configurations, such as that of a staging cluster.
+ * Lists the ancestry of a branch, oldest first, followed by the other branches that restores have made from
+ * any of them. The latter belong to other configurations, such as that of a staging cluster.
  */
 export async function listFamily(backups: SetBackups, current: bigint): Promise<Branch[]> {
   const family = (await listAncestry(backups.repository, current)).toReversed();

@@ -10,7 +10,10 @@ export const CHUNK_BYTES = 8 * 1024 * 1024;
 const fileSchema = z.strictObject({
   name: z.string().regex(/^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$/),
   bytes: z.number().int().min(0),
-  /** The digest of the node's name and of Restate's description of the file. It recognizes a file that was copied before. */
+  /**
+   * The digest of the node's name and of Restate's description of the file. It recognizes a file that was
+   * copied before.
+   */
   identity: digestSchema,
   /** The SHA-256 of each chunk, in order. */
   chunks: z.array(digestSchema),
@@ -18,7 +21,10 @@ const fileSchema = z.strictObject({
 
 const snapshotSchema = z.strictObject({
   id: z.string().max(128),
-  /** The snapshot contains the effect of every record up to and including this LSN, and possibly of later ones. */
+  /**
+   * The snapshot contains the effect of every record up to and including this LSN, and possibly of later
+   * ones.
+   */
   lsn: positionSchema,
   /** Restate's `metadata.json`, unchanged. */
   metadata: z.string(),
@@ -37,15 +43,15 @@ const baseLogSchema = z.strictObject({
   /** The tail after all snapshots were complete. No snapshot contains the effect of a record from here on. */
   settled: positionSchema,
   /**
-   * The log's tail after `settled` had been read for every log. If a record in any log is before that log's `settled`,
-   * then every record that caused it is before its own log's `end`. A restore from this base must replay each log at
-   * least up to `end`.
+   * The log's tail after `settled` had been read for every log. If a record in any log is before that log's
+   * `settled`, then every record that caused it is before its own log's `end`. A restore from this base must
+   * replay each log at least up to `end`.
    */
   end: positionSchema,
   snapshot: snapshotSchema.exactOptional(),
   /**
-   * The chunks that hold the records [from, end), in order. The base of a restore point has them, so that the point
-   * depends on nothing else. Other bases rely on the record archive.
+   * The chunks that hold the records [from, end), in order. The base of a restore point has them, so that the
+   * point depends on nothing else. Other bases rely on the record archive.
    */
   records: z
     .array(z.strictObject({ from: positionSchema, to: positionSchema, digest: digestSchema }))
@@ -60,7 +66,10 @@ const baseSchema = z.strictObject({
   cluster: z.strictObject({ name: z.string(), fingerprint: z.string().regex(/^\d{1,20}$/) }),
   /** The time by which `end` had been read for every log. The base can restore this moment and later ones. */
   at: z.number().int().min(0),
-  /** The time before the first snapshot. If it is present, it and `at` are by the nodes' clocks, otherwise by the writer's. */
+  /**
+   * The time before the first snapshot. If it is present, it and `at` are by the nodes' clocks, otherwise by
+   * the writer's.
+   */
   begunAt: z.number().int().min(0).exactOptional(),
   /** The history of the record archive that the cluster was in before and after the base was taken. */
   history: z.number().int().min(0).exactOptional(),

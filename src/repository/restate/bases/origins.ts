@@ -8,8 +8,8 @@ import { type Repository, readObject } from '../../repository.ts';
 const fingerprintSchema = z.string().regex(/^\d{1,20}$/);
 
 /**
- * A restored cluster has a new fingerprint, so its backups never mix with those of the cluster that it came from. This
- * document links the two, so that the earlier backups can still be found.
+ * A restored cluster has a new fingerprint, so its backups never mix with those of the cluster that it came
+ * from. This document links the two, so that the earlier backups can still be found.
  */
 const originSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -47,12 +47,16 @@ export async function readOrigin(repository: OriginSource, fingerprint: bigint):
   if (found === undefined || found.ok) return found?.value;
   throw refusal('E_BAD_SNAPSHOT', {
     message: `${key} in ${repository.url} cannot be used. ${found.problem}`,
-    hint: 'Set `cluster.fingerprint` to the cluster that you want to restore. `vlog-dr restore-point list` shows the fingerprints.',
+    hint:
+      'Set `cluster.fingerprint` to the cluster that you want to restore. ' +
+      '`vlog-dr restore-point list` shows the fingerprints.',
     context: { key },
   });
 }
 
-/** One of the clusters that a configuration has named over time. `since` is when it replaced the previous one. */
+/**
+ * One of the clusters that a configuration has named over time. `since` is when it replaced the previous one.
+ */
 export interface Ancestor {
   readonly fingerprint: bigint;
   readonly since: number;

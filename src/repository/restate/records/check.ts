@@ -46,8 +46,8 @@ type Outline = BaseOutline & BaseTimes & { readonly chunks: readonly string[] };
 const PARALLEL_REQUESTS = 8;
 
 /**
- * Finds the restorable moments from listings and small documents. It downloads no snapshot file and no chunk of
- * records, so it knows of damaged content only through `KnownDamage`.
+ * Finds the restorable moments from listings and small documents. It downloads no snapshot file and no chunk
+ * of records, so it knows of damaged content only through `KnownDamage`.
  */
 export class ArchiveCheck {
   readonly #archive: RecordArchive;
@@ -59,7 +59,10 @@ export class ArchiveCheck {
   #chunks: ReadonlySet<string> = new Set();
   #keys = new Set<string>();
 
-  /** Without `checksEveryBase`, it reads only the bases that decide the ranges, and the newest one of each history. */
+  /**
+   * Without `checksEveryBase`, it reads only the bases that decide the ranges, and the newest one of each
+   * history.
+   */
   constructor(damage: KnownDamage, fingerprint: bigint, { checksEveryBase = false } = {}) {
     const repository = withMethods(damage.intact, { list: (prefix) => this.#list(prefix) });
     this.#archive = new RecordArchive(repository, fingerprint);
@@ -73,7 +76,9 @@ export class ArchiveCheck {
     return this.#keys;
   }
 
-  /** A concurrent prune looks like damage for a moment, so a problem counts only if a second run finds it too. */
+  /**
+   * A concurrent prune looks like damage for a moment, so a problem counts only if a second run finds it too.
+   */
   async runTwiceIfDamaged(): Promise<CheckedArchive> {
     const first = await this.run();
     return first.problems.length === 0 ? first : await this.run();
@@ -147,7 +152,10 @@ export class ArchiveCheck {
     return { ranges, end, problems, holes: [...needed], newestBase };
   }
 
-  /** Lists the bases that may belong to a history, oldest first. Keys of the first format may have a wrong order. */
+  /**
+   * Lists the bases that may belong to a history, oldest first. Keys of the first format may have a wrong
+   * order.
+   */
   async #listBases(history: History, all: readonly BaseRef[]): Promise<{ refs: BaseRef[]; end: number }> {
     const refs = all.filter((ref) => mayBeTakenDuring(ref, history));
     if (!hasWriterTimes(history, refs)) return { refs, end: findHistoryEnd(history, []) };

@@ -13,13 +13,15 @@ export interface SetRetention {
 
 export const SETS_KEPT = 100;
 
-/** A restore also uses a set that was taken shortly after its moment, because the follower sees a change late. */
+/**
+ * A restore also uses a set that was taken shortly after its moment, because the follower sees a change late.
+ */
 const AFTER_RANGE_MS = 60_000;
 
 /**
- * Lists the keys of the register sets that can be deleted, oldest first. The sets within a restorable range stay,
- * because a restore takes its deployments from them. So do all sets from the newest intact backup of the metadata store
- * on, because a rebuild needs that backup.
+ * Lists the keys of the register sets that can be deleted, oldest first. The sets within a restorable range
+ * stay, because a restore takes its deployments from them. So do all sets from the newest intact backup of
+ * the metadata store on, because a rebuild needs that backup.
  */
 export async function findExpiredSets(
   { backups, keep, keepFrom, isSuperseded }: SetRetention,

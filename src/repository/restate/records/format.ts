@@ -49,10 +49,16 @@ const progressSchema = z.strictObject({
   ),
 });
 
-/** Every object states its own key, so that it is not trusted in another place even if the repository is unsigned. */
+/**
+ * Every object states its own key, so that it is not trusted in another place even if the repository is
+ * unsigned.
+ */
 const common = { schemaVersion: z.literal(1), key: z.string() };
 
-/** States that chunks hold all records up to `progress`. It repeats the start, so any one checkpoint describes the history. */
+/**
+ * States that chunks hold all records up to `progress`. It repeats the start, so any one checkpoint describes
+ * the history.
+ */
 const checkpointSchema = z.strictObject({
   ...common,
   kind: z.literal('record-checkpoint'),
@@ -135,7 +141,10 @@ const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 4;
 /** The fastest level already removes most of the repetition in Restate's records. */
 const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
-/** Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread cost. */
+/**
+ * Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread
+ * cost.
+ */
 const INLINE_BYTES = 256 * 1024;
 const INLINE_DEFLATED_BYTES = 16 * 1024;
 const LARGE_DEFLATED_BYTES = 8 * 1024 * 1024;
@@ -149,8 +158,8 @@ export async function encodeRecordObject(key: string, { runs, progress }: Record
   length.writeUInt32BE(head.length);
   const parts = [length, head, ...runs.map(({ bytes }) => bytes)];
   const size = sumBy(parts, (part) => part.length);
-  // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place. Deflate grows
-  // its input by less than an eighth, and the unused pages of a large buffer take no memory.
+  // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place.
+  // Deflate grows its input by less than an eighth, and the unused pages of a large buffer take no memory.
   const stored = Buffer.allocUnsafe(MAGIC.length + size + (size >> 3) + 64 + DIGEST_BYTES);
   let end = MAGIC.copy(stored);
   const add = (bytes: Buffer): void => {
@@ -168,8 +177,9 @@ export async function encodeRecordObject(key: string, { runs, progress }: Record
 }
 
 /**
- * Returns `undefined` if the object does not exist. Throws `UnknownVersion` if it is intact but cannot be understood. A large
- * object is inflated only if `isNeeded` accepts one of its runs. Otherwise its runs have no bytes.
+ * Returns `undefined` if the object does not exist. Throws `UnknownVersion` if it is intact but cannot be
+ * understood. A large object is inflated only if `isNeeded` accepts one of its runs. Otherwise its runs have
+ * no bytes.
  */
 export async function readRecordObject(
   repository: Repository,

@@ -34,7 +34,10 @@ const PARALLEL_CHECKS = 4;
 /** Reads one history as it was when it was opened. A follower may keep writing and compacting it. */
 export class HistoryReader {
   readonly history: History;
-  /** The damaged or missing checkpoints and batches. `history` already ends before any record that they make unreadable. */
+  /**
+   * The damaged or missing checkpoints and batches. `history` already ends before any record that they make
+   * unreadable.
+   */
   readonly problems: readonly ArchiveProblem[];
   readonly #repository: Repository;
   readonly #keys: HistoryKeys;
@@ -72,8 +75,8 @@ export class HistoryReader {
   }
 
   /**
-   * Yields the records [from, to) in order, one verified object at a time, and downloads the next object meanwhile.
-   * Throws `ArchiveDamage` at the first record that cannot be read.
+   * Yields the records [from, to) in order, one verified object at a time, and downloads the next object
+   * meanwhile. Throws `ArchiveDamage` at the first record that cannot be read.
    */
   async *read(logId: number, { from, to }: Span): AsyncIterable<readonly ArchivedRecord[]> {
     let pending = from < to ? this.#readAt(logId, { from, to }) : undefined;
@@ -93,9 +96,9 @@ export class HistoryReader {
   }
 
   /**
-   * Returns the LSN before the first record that was created after `time`, in nanoseconds. Creation times need not
-   * ascend, because different nodes assign them. The search begins at `from`, by default the oldest record, and downloads
-   * one chunk. Throws `ArchiveDamage` if the answer depends on an unreadable record.
+   * Returns the LSN before the first record that was created after `time`, in nanoseconds. Creation times
+   * need not ascend, because different nodes assign them. The search begins at `from`, by default the oldest
+   * record, and downloads one chunk. Throws `ArchiveDamage` if the answer depends on an unreadable record.
    */
   async findLastLsn(logId: number, time: bigint, from?: bigint): Promise<bigint> {
     const extent = this.#extent(logId);
@@ -117,8 +120,9 @@ export class HistoryReader {
   }
 
   /**
-   * Downloads and checks the objects of a range, by default of the whole log. Returns the missing and damaged objects in
-   * the order of their records. A damaged chunk has no `records` if another object holds the same ones.
+   * Downloads and checks the objects of a range, by default of the whole log. Returns the missing and damaged
+   * objects in the order of their records. A damaged chunk has no `records` if another object holds the same
+   * ones.
    */
   async verify(logId: number, span: Span = this.#extent(logId)): Promise<ArchiveProblem[]> {
     const pieces = (await this.#listPieces(logId)).filter(({ from, to }) => from < span.to && to > span.from);
@@ -156,7 +160,10 @@ export class HistoryReader {
     return pieces;
   }
 
-  /** Returns at least the record at `from`. If an object is damaged, another one with the same record is tried. */
+  /**
+   * Returns at least the record at `from`. If an object is damaged, another one with the same record is
+   * tried.
+   */
   async #readAt(logId: number, { from, to }: Span): Promise<readonly ArchivedRecord[]> {
     const pieces = await this.#listPieces(logId);
     let damage: ArchiveProblem | undefined;

@@ -12,11 +12,12 @@ const CHUNK_BYTES = 4 * 1024 * 1024;
 const PARALLEL_WRITES = 4;
 
 /**
- * Adds records to one history. `append` makes them durable at once, in one small batch for all logs. `compact` later
- * copies them into large chunks of one log each, and `cleanUp` deletes the batches.
+ * Adds records to one history. `append` makes them durable at once, in one small batch for all logs.
+ * `compact` later copies them into large chunks of one log each, and `cleanUp` deletes the batches.
  *
- * Several writers may add to the same history without a lock. They archive the same records, readers tolerate overlaps,
- * and a writer skips the records that another one's checkpoint covers. One `append` may run during one `compact`.
+ * Several writers may add to the same history without a lock. They archive the same records, readers tolerate
+ * overlaps, and a writer skips the records that another one's checkpoint covers. One `append` may run during
+ * one `compact`.
  */
 export class HistoryWriter {
   readonly #repository: Repository;
@@ -61,8 +62,9 @@ export class HistoryWriter {
   }
 
   /**
-   * Stores runs that continue their logs, and resolves once they are durable. `progress` describes the logs after them.
-   * If this fails, the writer is unchanged and the same records may be appended again. Returns the stored size.
+   * Stores runs that continue their logs, and resolves once they are durable. `progress` describes the logs
+   * after them. If this fails, the writer is unchanged and the same records may be appended again. Returns
+   * the stored size.
    */
   async append(runs: readonly Run[], progress: Progress): Promise<number> {
     const history = { ...this.#history, ...mergeProgress(this.#history, progress) };
@@ -88,9 +90,9 @@ export class HistoryWriter {
   }
 
   /**
-   * Adopts the checkpoints of other writers. Returns true if this writer was more than one checkpoint behind. Readers
-   * look for batches only under the two newest checkpoints, so they then cannot see this writer's pending records until
-   * it compacts them.
+   * Adopts the checkpoints of other writers. Returns true if this writer was more than one checkpoint behind.
+   * Readers look for batches only under the two newest checkpoints, so they then cannot see this writer's
+   * pending records until it compacts them.
    */
   async adoptCheckpoints(): Promise<boolean> {
     const numbers = await listed(this.#repository, this.#keys.checkpoints, parseNumberedKey);
@@ -113,7 +115,10 @@ export class HistoryWriter {
     return isAhead((await loadHistory(this.#repository, this.#keys, 'summary')).history);
   }
 
-  /** Copies the pending records into chunks, and then writes a checkpoint that says so. Set `isBehind` if this writer lags. */
+  /**
+   * Copies the pending records into chunks, and then writes a checkpoint that says so. Set `isBehind` if this
+   * writer lags.
+   */
   async compact({ isBehind = false } = {}): Promise<void> {
     await this.adoptCheckpoints();
     const { history, pending } = await this.#gatherPending(isBehind);
@@ -138,15 +143,18 @@ export class HistoryWriter {
     }
   }
 
-  /** Deletes the checkpoints and batches that readers no longer use. It stops listing them at the first refusal. */
+  /**
+   * Deletes the checkpoints and batches that readers no longer use. It stops listing them at the first
+   * refusal.
+   */
   async cleanUp(): Promise<void> {
     const keys = listCompacted(this.#repository, this.#keys);
     for await (const key of keys) await this.#repository.delete(key);
   }
 
   /**
-   * A checkpoint lets `cleanUp` delete the batches of other writers too. If one of them is ahead while this writer
-   * cannot read a log, its records are compacted as well.
+   * A checkpoint lets `cleanUp` delete the batches of other writers too. If one of them is ahead while this
+   * writer cannot read a log, its records are compacted as well.
    */
   async #gatherPending(isBehind: boolean): Promise<{ history: History; pending: LoadedHistory['recent'] }> {
     if (isBehind && (await this.#hasOtherWriters())) {
@@ -187,7 +195,10 @@ function joinBytes(runs: readonly Run[]): Buffer {
   return runs.length === 1 && runs[0] ? runs[0].bytes : Buffer.concat(runs.map(({ bytes }) => bytes));
 }
 
-/** Yields the batches under the checkpoints before the two newest ones, and then those checkpoints, oldest first. */
+/**
+ * Yields the batches under the checkpoints before the two newest ones, and then those checkpoints, oldest
+ * first.
+ */
 export async function* listCompacted(
   repository: Repository,
   keys: HistoryKeys,

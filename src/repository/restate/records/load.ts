@@ -27,14 +27,17 @@ export interface LoadedHistory {
 }
 
 /**
- * `summary` reads only the newest batch of each writer, and assumes that the earlier ones are intact if they are
- * listed. `records` reads every batch that a checkpoint does not cover.
+ * `summary` reads only the newest batch of each writer, and assumes that the earlier ones are intact if they
+ * are listed. `records` reads every batch that a checkpoint does not cover.
  */
 type Depth = 'summary' | 'records';
 
 const PARALLEL_READS = 16;
 
-/** Loads a history. A follower may compact it meanwhile and delete what was listed; the load then starts again. */
+/**
+ * Loads a history. A follower may compact it meanwhile and delete what was listed; the load then starts
+ * again.
+ */
 export async function loadHistory(
   repository: Repository,
   keys: HistoryKeys,
@@ -52,8 +55,8 @@ export async function loadHistory(
 }
 
 /**
- * Lists the numbers of the checkpoints. It includes a missing checkpoint if batches were written under it, because the
- * history would otherwise appear to end early without any damage.
+ * Lists the numbers of the checkpoints. It includes a missing checkpoint if batches were written under it,
+ * because the history would otherwise appear to end early without any damage.
  */
 async function listCheckpoints(repository: Repository, keys: HistoryKeys): Promise<number[]> {
   const numbers = [0, ...(await listed(repository, keys.checkpoints, parseNumberedKey))];
@@ -114,8 +117,8 @@ class Loader {
   }
 
   /**
-   * Lists each writer's batches in ascending order. A writer keeps adding batches under the previous checkpoint until it
-   * learns of the newest one.
+   * Lists each writer's batches in ascending order. A writer keeps adding batches under the previous
+   * checkpoint until it learns of the newest one.
    */
   async #listBatches(checkpoint: number): Promise<BatchRef[][]> {
     const refs: BatchRef[] = [];
@@ -126,7 +129,10 @@ class Loader {
     return [...grouped(refs, ({ writer }) => writer).values()];
   }
 
-  /** Returns `undefined` if a batch is missing or damaged, because only a replay can then tell how far the records reach. */
+  /**
+   * Returns `undefined` if a batch is missing or damaged, because only a replay can then tell how far the
+   * records reach.
+   */
   async #summarize(saved: Progress, writers: readonly BatchRef[][]): Promise<Progress | undefined> {
     let progress = saved;
     for (const refs of writers) {

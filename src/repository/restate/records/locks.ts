@@ -18,8 +18,8 @@ export interface LockScope {
 }
 
 /**
- * Extends the locks of everything that a recovery from the newest backup of a Restate cluster reads, however long ago it
- * was written. Without Object Lock, it makes no request.
+ * Extends the locks of everything that a recovery from the newest backup of a Restate cluster reads, however
+ * long ago it was written. Without Object Lock, it makes no request.
  */
 export async function lockNewestMoment(
   backups: SetBackups,
@@ -70,7 +70,10 @@ async function findNewestRestorable(
   return { bases: [] };
 }
 
-/** Lists the origins that lead to the earlier backups, and the retention that the cluster has stored or inherited. */
+/**
+ * Lists the origins that lead to the earlier backups, and the retention that the cluster has stored or
+ * inherited.
+ */
 async function listLineageKeys({ repository, fingerprint }: RecordArchive): Promise<string[]> {
   const keys: string[] = [];
   // A damaged origin must not leave the rest of the backup unlocked. `backups verify` reports it.

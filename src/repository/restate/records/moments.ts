@@ -5,9 +5,9 @@ import type { BaseRef } from '../bases/bases.ts';
 import type { Base, BaseSnapshot } from '../bases/format.ts';
 
 /**
- * Places bases and histories in time, by the clocks of the nodes. The first format took its times from the machine that
- * wrote the backup. Those times are checked against the times that Restate wrote into snapshots and records, and are
- * corrected if they disagree.
+ * Places bases and histories in time, by the clocks of the nodes. The first format took its times from the
+ * machine that wrote the backup. Those times are checked against the times that Restate wrote into snapshots
+ * and records, and are corrected if they disagree.
  */
 
 /** The facts that place a base in time. */
@@ -76,8 +76,8 @@ export function hasWriterTimes(history: History, refs: readonly BaseRef[]): bool
 }
 
 /**
- * Whether the whole base was taken while the cluster was verified to be in this history. A base that was begun earlier
- * may contain the effects of records that a recovery has since replaced.
+ * Whether the whole base was taken while the cluster was verified to be in this history. A base that was
+ * begun earlier may contain the effects of records that a recovery has since replaced.
  */
 export function isTakenDuring(
   base: Pick<Base, 'id' | 'at' | 'begunAt' | 'history'>,
@@ -92,7 +92,10 @@ export function isTakenDuring(
   return isBegunDuring && clockEpoch !== undefined && base.at <= completeUntil;
 }
 
-/** Like `isTakenDuring`, for a base that has not been read. It is true for every base for which that function is. */
+/**
+ * Like `isTakenDuring`, for a base that has not been read. It is true for every base for which that function
+ * is.
+ */
 export function mayBeTakenDuring(ref: Pick<BaseRef, 'id' | 'at'>, history: History): boolean {
   const { start, completeUntil = -1, clockEpoch, formerUntil } = history;
   if (clockEpoch === undefined) return isTakenDuring(ref, history);
@@ -102,7 +105,9 @@ export function mayBeTakenDuring(ref: Pick<BaseRef, 'id' | 'at'>, history: Histo
   );
 }
 
-/** Returns the last moment that a history can restore. `bases` must include the last one that it continues. */
+/**
+ * Returns the last moment that a history can restore. `bases` must include the last one that it continues.
+ */
 export function findHistoryEnd(history: History, bases: readonly BaseTimes[]): number {
   const { completeUntil, clockEpoch } = history;
   if (completeUntil === undefined || clockEpoch !== undefined) return completeUntil ?? 0;
@@ -121,7 +126,9 @@ export function findEndByRecords(history: History): number {
   return followedAt <= completeUntil ? anyLog : everyLog;
 }
 
-/** Returns the time up to which every log has archived records, and the time of the newest record of any log. */
+/**
+ * Returns the time up to which every log has archived records, and the time of the newest record of any log.
+ */
 export function findLastRecordTimes({ logs }: History): {
   readonly everyLog: number;
   readonly anyLog: number;

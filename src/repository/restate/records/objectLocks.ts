@@ -1,7 +1,10 @@
 import { DAY_MS } from '../../../core/quantities.ts';
 import type { Repository } from '../../repository.ts';
 
-/** Determines which objects `repository.retention` still protects from deletion. Without that setting, it makes no request. */
+/**
+ * Determines which objects `repository.retention` still protects from deletion. Without that setting, it
+ * makes no request.
+ */
 export class ObjectLocks {
   /** Objects that were stored at this time or later count as locked. */
   readonly lockedFrom: number;
@@ -23,7 +26,10 @@ export class ObjectLocks {
     return (await this.#repository.locks?.isLocked(key)) ?? false;
   }
 
-  /** Returns the items before the first locked one, by binary search. They must be in the order in which they were stored. */
+  /**
+   * Returns the items before the first locked one, by binary search. They must be in the order in which they
+   * were stored.
+   */
   async takeUnlocked<T>(items: readonly T[], toKey: (item: T) => string): Promise<T[]> {
     let [low, high] = [0, items.length];
     while (low < high) {

@@ -105,7 +105,9 @@ async function findBrokenBases(
   return new Set(broken.map(({ ref }) => ref.id));
 }
 
-/** A history is deleted as a whole, so it stays while its start, or its newest object of any kind, is locked. */
+/**
+ * A history is deleted as a whole, so it stays while its start, or its newest object of any kind, is locked.
+ */
 async function planExpiredHistory(
   archive: RecordArchive,
   locks: ObjectLocks,
@@ -164,8 +166,8 @@ async function planHistory(
 }
 
 /**
- * Deletes bases first and records afterwards, so that an interrupted prune never leaves a base without its records.
- * Returns the deleted keys.
+ * Deletes bases first and records afterwards, so that an interrupted prune never leaves a base without its
+ * records. Returns the deleted keys.
  */
 export async function applyArchivePrune(archive: RecordArchive, plan: ArchivePrune): Promise<string[]> {
   const { repository, fingerprint } = archive;

@@ -11,7 +11,10 @@ import { RecordArchive } from './recordArchive.ts';
 
 const BASES_AHEAD = 8;
 
-/** A moment is kept if either `keepMs` or `keepBases` keeps it. Counts and ages apply to all branches together. */
+/**
+ * A moment is kept if either `keepMs` or `keepBases` keeps it. Counts and ages apply to all branches
+ * together.
+ */
 export interface BranchesPolicy {
   /** The length of the time range that stays restorable. It ends at the newest base. */
   readonly keepMs: number;
@@ -42,13 +45,17 @@ export interface BranchesPrune {
 /** A branch to which the retention of the current branch applies. */
 export interface RetainedBranch extends Branch {
   readonly bases: readonly BaseRef[];
-  /** The time between the branch's last backup and the restore that replaced it. It is 0 for the current branch. */
+  /**
+   * The time between the branch's last backup and the restore that replaced it. It is 0 for the current
+   * branch.
+   */
   readonly outageMs: number;
 }
 
 /**
- * Lists the current branch and those that it has replaced, newest first. The list ends before a branch that was backed up
- * after the restore: that cluster has kept running, as production does beside a staging copy, and has its own retention.
+ * Lists the current branch and those that it has replaced, newest first. The list ends before a branch that
+ * was backed up after the restore: that cluster has kept running, as production does beside a staging copy,
+ * and has its own retention.
  */
 export async function listRetainedBranches(backups: SetBackups, current: bigint): Promise<RetainedBranch[]> {
   const { repository } = backups;
@@ -103,8 +110,8 @@ export async function planBranchesPrune(
     const archive = new RecordArchive(repository, fingerprint);
     if (branches.length > 0 && (await archive.listNumbers()).length > 0)
       isSuperseded ||= await isAnyRestorable(branches);
-    // An outage does not age the backups. Otherwise the first prune after a late restore would delete the whole branch,
-    // just when the operator may find that another moment was the right one.
+    // An outage does not age the backups. Otherwise the first prune after a late restore would delete the
+    // whole branch, just when the operator may find that another moment was the right one.
     const before = (ms: number): number => (ms === 0 ? now : Math.max(0, countedFrom - outageMs - ms));
     const plan = await planArchivePrune(archive, {
       keepFrom: Math.min(byCount, before(keepMs)),
@@ -147,7 +154,10 @@ async function listMoments(
   return moments.sort((a, b) => a - b);
 }
 
-/** An earlier branch may expire completely only if a later one can be restored with the objects that exist now. */
+/**
+ * An earlier branch may expire completely only if a later one can be restored with the objects that exist
+ * now.
+ */
 async function isAnyRestorable(later: readonly BranchPrune[]): Promise<boolean> {
   for (const { archive } of later) {
     const damage = await KnownDamage.read(archive.repository, archive.fingerprint);

@@ -15,7 +15,9 @@ export interface ArchiveSummary {
 
 const PARALLEL_HISTORIES = 8;
 
-/** The archived records of one Restate cluster, as a sequence of histories. Every call may throw `PortError`. */
+/**
+ * The archived records of one Restate cluster, as a sequence of histories. Every call may throw `PortError`.
+ */
 export class RecordArchive {
   readonly repository: Repository;
   readonly fingerprint: bigint;
@@ -26,8 +28,8 @@ export class RecordArchive {
   }
 
   /**
-   * The numbers of the histories, ascending. Every checkpoint describes its history, so a history whose start is missing
-   * is found by its other objects.
+   * The numbers of the histories, ascending. Every checkpoint describes its history, so a history whose start
+   * is missing is found by its other objects.
    */
   async listNumbers(): Promise<number[]> {
     const started = await listed(this.repository, historiesPrefix(this.fingerprint), parseNumberedKey);
@@ -46,7 +48,10 @@ export class RecordArchive {
     return numbers;
   }
 
-  /** Describes every history with a few requests each, however many records it holds. It does not list the chunks. */
+  /**
+   * Describes every history with a few requests each, however many records it holds. It does not list the
+   * chunks.
+   */
   async summarize(): Promise<ArchiveSummary> {
     const loaded = await TaskPool.each(await this.listNumbers(), PARALLEL_HISTORIES, (number) =>
       loadHistory(this.repository, this.keys(number), 'summary'),
@@ -73,14 +78,19 @@ export class RecordArchive {
     return newest === undefined ? undefined : await this.open(newest);
   }
 
-  /** Continues a history after its last readable record. Returns `undefined` if none of its checkpoints is readable. */
+  /**
+   * Continues a history after its last readable record. Returns `undefined` if none of its checkpoints is
+   * readable.
+   */
   async resume(number: number, writerId: string): Promise<HistoryWriter | undefined> {
     const keys = this.keys(number);
     const { history, ...loaded } = await loadHistory(this.repository, keys, 'records');
     return history && new HistoryWriter(this.repository, keys, { ...loaded, history, id: writerId });
   }
 
-  /** Starts a history whose logs are still empty. Returns `undefined` if another writer has taken the number. */
+  /**
+   * Starts a history whose logs are still empty. Returns `undefined` if another writer has taken the number.
+   */
   async begin(history: History, writerId: string): Promise<HistoryWriter | undefined> {
     const keys = this.keys(history.number);
     const key = keys.checkpoint(0);
@@ -95,7 +105,10 @@ export class RecordArchive {
     });
   }
 
-  /** Records that the followers so far were stopped deliberately, so that the archive is no longer expected to keep up. */
+  /**
+   * Records that the followers so far were stopped deliberately, so that the archive is no longer expected to
+   * keep up.
+   */
   async stopFollowing(writerId: string): Promise<void> {
     const { histories } = await this.summarize();
     const newest = histories.at(-1);

@@ -3,7 +3,10 @@ import type { Base, BaseLog } from '../bases/format.ts';
 import type { ArchiveProblem } from './format.ts';
 import { type BaseTimes, isTakenDuring } from './moments.ts';
 
-/** The moments to which one history can restore the cluster, in milliseconds since 1970. Both ends are included. */
+/**
+ * The moments to which one history can restore the cluster, in milliseconds since 1970. Both ends are
+ * included.
+ */
 export interface RestorableRange {
   readonly history: number;
   readonly from: number;
@@ -38,8 +41,8 @@ export function findHolesAhead(base: BaseOutline, holes: readonly Hole[]): Hole[
 }
 
 /**
- * Adds the moments that an intact base serves: from its own time up to the first hole ahead of it. The bases of a
- * history must be added oldest first.
+ * Adds the moments that an intact base serves: from its own time up to the first hole ahead of it. The bases
+ * of a history must be added oldest first.
  */
 export function addRange(
   ranges: RestorableRange[],

@@ -17,7 +17,10 @@ export interface RetentionInput {
   /** Every restorable moment from this time on stays restorable. */
   readonly keepFrom: number;
   readonly now: number;
-  /** Whether a later branch of the cluster is restorable. If so, the newest moment of this one expires like any other. */
+  /**
+   * Whether a later branch of the cluster is restorable. If so, the newest moment of this one expires like
+   * any other.
+   */
   readonly isSuperseded?: boolean | undefined;
 }
 
@@ -34,8 +37,9 @@ export interface Retention {
 const GRACE_MS = 10 * 60_000;
 
 /**
- * Decides what can be deleted. Pure. The following stay restorable: every restore point, every moment from `keepFrom`
- * on, and the newest restorable moment however old it is. A point holds its own records, so it needs only its base.
+ * Decides what can be deleted. Pure. The following stay restorable: every restore point, every moment from
+ * `keepFrom` on, and the newest restorable moment however old it is. A point holds its own records, so it
+ * needs only its base.
  */
 export function decideRetention(input: RetentionInput): Retention {
   const { histories, bases, points, keepFrom, now, isSuperseded = false } = input;

@@ -3,8 +3,9 @@ import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import type { TimedSpan } from './keys.ts';
 
 /**
- * Consecutive records of one log in their stored encoding, which needs far less memory than one object per record.
- * Each record is `u64 creation time · u32 length of the keys · u32 length of the body · keys · body`, big-endian.
+ * Consecutive records of one log in their stored encoding, which needs far less memory than one object per
+ * record. Each record is `u64 creation time · u32 length of the keys · u32 length of the body · keys · body`,
+ * big-endian.
  */
 export interface Run extends TimedSpan {
   readonly logId: number;
@@ -51,8 +52,8 @@ export function decodeRun({ from, to, bytes }: Run): ArchivedRecord[] {
 }
 
 /**
- * Returns the runs of one log that continue without a hole from the LSN `from`. Runs may overlap, because two followers
- * archive the same records; the result does not.
+ * Returns the runs of one log that continue without a hole from the LSN `from`. Runs may overlap, because two
+ * followers archive the same records; the result does not.
  */
 export function continueFrom(runs: readonly Run[], from: bigint): Run[] {
   const continued: Run[] = [];
@@ -78,7 +79,10 @@ export function joinSpans(spans: readonly TimedSpan[]): TimedSpan {
   }));
 }
 
-/** Splits consecutive runs into groups. A group ends after the run that brings it to `bytes`, and a larger run is alone. */
+/**
+ * Splits consecutive runs into groups. A group ends after the run that brings it to `bytes`, and a larger run
+ * is alone.
+ */
 export function groupRuns(runs: readonly Run[], bytes: number): Run[][] {
   const groups: Run[][] = [];
   let size = bytes;

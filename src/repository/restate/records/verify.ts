@@ -18,8 +18,8 @@ export interface ArchiveVerdict {
 const PARALLEL_REQUESTS = 4;
 
 /**
- * Checks that every object of the bases and of the record archive exists. With `isDeep`, it also downloads each one and
- * checks its content.
+ * Checks that every object of the bases and of the record archive exists. With `isDeep`, it also downloads
+ * each one and checks its content.
  */
 export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Promise<ArchiveVerdict> {
   const { bases, problems } = await verifyBases(archive, isDeep);
@@ -42,7 +42,9 @@ export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Pr
   return { restorable, problems };
 }
 
-/** Readers do not need a history's start once it has another checkpoint, so they do not notice damage to it. */
+/**
+ * Readers do not need a history's start once it has another checkpoint, so they do not notice damage to it.
+ */
 async function verifyStart(archive: RecordArchive, { history }: HistoryReader): Promise<ArchiveProblem[]> {
   const keys = archive.keys(history.number);
   const key = keys.checkpoint(0);
@@ -98,7 +100,10 @@ async function isIntact(store: Bases, digest: string): Promise<boolean> {
   return (await ignoreDrError(() => store.readChunk(digest), 'E_BAD_DATA')) !== undefined;
 }
 
-/** Each base serves the moments from its own time up to the first unreadable record that it would have to replay. */
+/**
+ * Each base serves the moments from its own time up to the first unreadable record that it would have to
+ * replay.
+ */
 async function findIntactRanges(
   reader: HistoryReader,
   bases: readonly Base[],
@@ -118,8 +123,8 @@ async function findIntactRanges(
 }
 
 /**
- * Returns the last millisecond that is certainly before a hole. It is the millisecond before the record that precedes
- * the hole was created.
+ * Returns the last millisecond that is certainly before a hole. It is the millisecond before the record that
+ * precedes the hole was created.
  */
 async function findTimeBefore(
   reader: HistoryReader,

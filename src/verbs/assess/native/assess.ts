@@ -13,9 +13,9 @@ import { nextStep } from './nextStep.ts';
 import { assessData, buildReport } from './report.ts';
 
 /**
- * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration in
- * progress can look like a stale register or a loglet without a successor. Findings that may be transient are therefore
- * confirmed by a second observation.
+ * Assesses the whole cluster, read-only. Registers and servers are queried concurrently, so a reconfiguration
+ * in progress can look like a stale register or a loglet without a successor. Findings that may be transient
+ * are therefore confirmed by a second observation.
  */
 export async function assess(cluster: Cluster): Promise<Assessment> {
   const first = await judge(cluster);
@@ -57,8 +57,8 @@ export async function assess(cluster: Cluster): Promise<Assessment> {
 }
 
 /**
- * Recommends `restore` for lost positions that the repository has, judging by object names, before the operator gives
- * them up.
+ * Recommends `restore` for lost positions that the repository has, judging by object names, before the
+ * operator gives them up.
  */
 async function withRestore({ archive }: Cluster, { state, findings }: Judged): Promise<readonly Finding[]> {
   const lost = state.logs.flatMap(({ logId, register, rebuilt }) =>

@@ -15,8 +15,9 @@ import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Assessment } from '../result.ts';
 
 /**
- * Recommends the repository if the MetaStore is empty and no server holds a loglet. A restore point is consistent
- * across logs, but entries that were backed up after it can be restored only log by log, so both may be reported.
+ * Recommends the repository if the MetaStore is empty and no server holds a loglet. A restore point is
+ * consistent across logs, but entries that were backed up after it can be restored only log by log, so both
+ * may be reported.
  */
 export async function findClusterLost(
   { archive }: Cluster,
@@ -33,7 +34,13 @@ export async function findClusterLost(
   return listOf<Finding>(
     point && {
       code: 'CLUSTER_LOST',
-      message: `${lost} The repository has restore point ${point.name ?? point.id}. If the old disks are gone, give the cluster a new id with \`vlog-dr init --from-repository ${archive.repository.url} --new --out new.yaml\`, start the servers with that id, and restore the point: \`vlog-dr restore --to ${point.id} --config new.yaml\`. Entries appended after the point are not in it.`,
+      message:
+        `${lost} The repository has restore point ${point.name ?? point.id}. ` +
+        'If the old disks are gone, give the cluster a new id with ' +
+        `\`vlog-dr init --from-repository ${archive.repository.url} --new --out new.yaml\`, ` +
+        'start the servers with that id, and restore the point: ' +
+        `\`vlog-dr restore --to ${point.id} --config new.yaml\`. ` +
+        'Entries appended after the point are not in it.',
     },
     later.length > 0 && {
       code: 'ENTRIES_ONLY_IN_REPOSITORY',
@@ -54,14 +61,16 @@ function listUnheardIfLost({ observation, unreadable, servers }: ClusterState): 
   const unheard = [...servers].flatMap(([id, { state }]) =>
     state === 'unreachable' || state === 'foreign' ? id : [],
   );
-  // The reachable servers may just be spares, which hold no loglets. So if some servers are unreachable, a total loss
-  // is reported only if the reachable ones have new disks.
+  // The reachable servers may just be spares, which hold no loglets. So if some servers are unreachable, a
+  // total loss is reported only if the reachable ones have new disks.
   const hasOnlyNewDisks =
     answers.some(({ kind }) => kind === 'unadmitted') && answers.every(({ kind }) => kind !== 'answered');
   return unheard.length > 0 && !hasOnlyNewDisks ? undefined : unheard;
 }
 
-/** Lists the logs with backed-up entries that the newest restore point lacks. A damaged point covers nothing. */
+/**
+ * Lists the logs with backed-up entries that the newest restore point lacks. A damaged point covers nothing.
+ */
 async function listLogsBeyondPoint(
   archive: LogArchive,
   { logs }: ClusterState,
@@ -83,14 +92,20 @@ async function listLogsBeyondPoint(
   return beyond;
 }
 
-/** Recommends the restore to a cluster without logs, if the repository has a point of an earlier one with its name. */
+/**
+ * Recommends the restore to a cluster without logs, if the repository has a point of an earlier one with its
+ * name.
+ */
 export async function findRestoreAvailable(cluster: Cluster, state: ClusterState): Promise<Finding[]> {
   const { repository } = cluster.archive ?? {};
   if (repository === undefined || !state.observation.registerReadable || state.logs.length > 0) return [];
   // An unreachable repository is reported as a separate finding.
   const point = await ignorePortError(() => findPredecessorPoint(cluster, repository));
   if (point === undefined) return [];
-  const message = `This cluster has no logs. The repository has restore point ${point.id} of ${momentText(point.at)}, from an earlier cluster with the same name. If this cluster replaces that one, restore the point before you create any log.`;
+  const message =
+    `This cluster has no logs. The repository has restore point ${point.id} of ${momentText(point.at)}, ` +
+    'from an earlier cluster with the same name. ' +
+    'If this cluster replaces that one, restore the point before you create any log.';
   return [{ code: 'RESTORE_AVAILABLE', message, next: nextCommand('restore', '--to', point.id) }];
 }
 
@@ -113,9 +128,9 @@ async function findPredecessorPoint(
 const HALF_DONE: ReadonlySet<FindingCode> = new Set(['LOG_STUCK_SEALED', 'LOG_NOT_ACTIVATED']);
 
 /**
- * Detects an interrupted restore. It leaves a cluster with a few healthy logs, and only the restore point shows that
- * others are missing. Findings that the restore will fix are suppressed. Nothing is reported while a server is
- * unreachable, because that server may hold the missing logs.
+ * Detects an interrupted restore. It leaves a cluster with a few healthy logs, and only the restore point
+ * shows that others are missing. Findings that the restore will fix are suppressed. Nothing is reported while
+ * a server is unreachable, because that server may hold the missing logs.
  */
 export async function withUnfinishedRestore(
   seen: { readonly state: ClusterState; readonly findings: readonly Finding[] },
@@ -138,7 +153,9 @@ export async function withUnfinishedRestore(
     for (const logId of all) mended.add(logId);
     open.push({
       code: 'RESTORE_UNFINISHED',
-      message: `The restore of point ${point} is not finished: ${logsText(logs)} ${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.`,
+      message:
+        `The restore of point ${point} is not finished: ${logsText(logs)} ` +
+        `${inflect(logs.length, 'is', 'are')} still missing. The logs that exist are complete.`,
       next: nextCommand('restore', '--to', point),
     });
   }
@@ -150,7 +167,9 @@ export async function withUnfinishedRestore(
   return { state: { ...state, logs }, findings: [...open, ...others] };
 }
 
-/** A log that has continued since the restore is not missing, even without a register: the register was lost. */
+/**
+ * A log that has continued since the restore is not missing, even without a register: the register was lost.
+ */
 function isThere({ logs }: ClusterState, point: string, logId: LogId): boolean {
   const log = logs.find((one) => one.logId === logId);
   if (log?.register !== undefined) return true;

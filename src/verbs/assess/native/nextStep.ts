@@ -126,8 +126,8 @@ function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: 
 }
 
 /**
- * Checks that the log's register is usable. A log must not be released, and no loss recorded, based on a stale
- * register.
+ * Checks that the log's register is usable. A log must not be released, and no loss recorded, based on a
+ * stale register.
  */
 function canRelease(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {
   const log = state.logs.find(({ logId }) => logId === finding.logId);
@@ -135,8 +135,8 @@ function canRelease(_: Cluster, state: ClusterState, { finding }: Proposal): boo
 }
 
 /**
- * Whether the proposed repair has work to do. The plan recreates the copies of the unreachable servers that the command
- * names in `--replace`.
+ * Whether the proposed repair has work to do. The plan recreates the copies of the unreachable servers that
+ * the command names in `--replace`.
  */
 function canRepair({ clusterId: id, name }: Cluster, observed: ClusterState, { command }: Proposal): boolean {
   const replace = (command.args.find((_, index, args) => args[index - 1] === '--replace')?.split(',') ??
@@ -145,8 +145,8 @@ function canRepair({ clusterId: id, name }: Cluster, observed: ClusterState, { c
 }
 
 /**
- * A rebuild is proposed even if it would be refused, because the refusal names the servers or the consent that it
- * needs.
+ * A rebuild is proposed even if it would be refused, because the refusal names the servers or the consent
+ * that it needs.
  */
 function canRebuild(cluster: Cluster, { observation }: ClusterState, { command }: Proposal): boolean {
   const repositoryDestroyed = command.args.includes('--repository-destroyed');
@@ -159,9 +159,9 @@ function canRebuild(cluster: Cluster, { observation }: ClusterState, { command }
 }
 
 /**
- * A reconfiguration needs an uncontradicted end of the log, servers for the successor, a register that no later
- * generation has fenced, and the repository that the log requires. If too few servers are reachable, only bringing them
- * back helps.
+ * A reconfiguration needs an uncontradicted end of the log, servers for the successor, a register that no
+ * later generation has fenced, and the repository that the log requires. If too few servers are reachable,
+ * only bringing them back helps.
  */
 function canReconfigure(
   _: Cluster,

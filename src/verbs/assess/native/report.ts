@@ -175,7 +175,8 @@ type DataStanding = NonNullable<AssessedLog['data']>;
 const MAX_POSITION = (1n << 63n) - 1n;
 
 /**
- * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's objects.
+ * Covers the logs that have entries in the repository. It only lists names: the manifests, and one loglet's
+ * objects.
  */
 export async function assessData(
   { archive }: Cluster,
@@ -197,7 +198,8 @@ export async function assessData(
 async function assessArchive(archive: LogArchive, chain: Chain): Promise<DataStanding> {
   const { trimPoint, segments } = chain;
   const refs = await listStoredSegments(archive, chain);
-  // The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete segments.
+  // The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete
+  // segments.
   let upTo: Position | undefined;
   let whole = 0;
   for (const { logletId, start, end, archive: place } of segments) {

@@ -65,14 +65,19 @@ function chip(tone: Tone, name: string, state: string): Markup {
   return html`<span class="chip ${tone}"><b>${inline(name)}</b> ${state}</span>`;
 }
 
-/** The share of the width that the scale takes. The rest stands for everything past the last known position. */
+/**
+ * The share of the width that the scale takes. The rest stands for everything past the last known position.
+ */
 const SCALE_PERCENT = 92;
 /** Shorter segments are drawn together with their neighbours, because they would be too narrow to see. */
 const LEAST_PERCENT = 1.5;
 /** The width of one digit of a position's label on the narrowest screen, in percent. */
 const PERCENT_PER_DIGIT = 3.5;
 
-/** Draws a log to scale: its segments, the copies on each server, the reach of the backup, and the missing positions. */
+/**
+ * Draws a log to scale: its segments, the copies on each server, the reach of the backup, and the missing
+ * positions.
+ */
 export function chainFigure(picture: Picture | undefined): Markup {
   if (picture === undefined) return html``;
   const caption = 'The segments of the log and their copies, drawn to scale.';
@@ -127,7 +132,10 @@ interface Block {
   readonly right: number;
 }
 
-/** Groups the segments into blocks that are wide enough to see. The last segment always has a block of its own. */
+/**
+ * Groups the segments into blocks that are wide enough to see. The last segment always has a block of its
+ * own.
+ */
 export function listBlocks(picture: Picture): Block[] {
   const blocks: Block[] = [];
   picture.segments.forEach(({ index, start }, i) => {

@@ -10,8 +10,8 @@ import { STYLE } from './style.ts';
 type Cell = string | Markup;
 
 /**
- * Renders an assessment as one self-contained HTML page for sharing. It has no scripts, and its content security policy
- * forbids external resources. It is designed for both phones and print.
+ * Renders an assessment as one self-contained HTML page for sharing. It has no scripts, and its content
+ * security policy forbids external resources. It is designed for both phones and print.
  */
 export function assessmentPage(assessment: Assessment): string {
   const { cluster, takenAt, causes, logs } = assessment;
@@ -182,7 +182,8 @@ function marginItems(log: AssessedLog): string[] {
     single.length > 0 ? `The loss of any one of these would make it unsealable: ${single.join(', ')}.` : '',
     loss.lost.length > 0 ? `Lost: ${intervals(loss.lost)}.` : '',
     loss.possiblyLost.length > 0 ? `Unknown to the reachable servers: ${intervals(loss.possiblyLost)}.` : '',
-    `If the MetaStore were rebuilt from the servers that are reachable now: ${rebuilt.verdict}. ${rebuilt.problems.join(' ')}`,
+    `If the MetaStore were rebuilt from the servers that are reachable now: ${rebuilt.verdict}. ` +
+      `${rebuilt.problems.join(' ')}`,
   ].filter((one) => one !== '');
 }
 

@@ -16,15 +16,17 @@ import type { Assessment } from '../result.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 
 /**
- * After a new base has closed a gap, the gap is still reported as critical for this long, so that operators notice it.
- * `backups list` shows the gap until it is pruned.
+ * After a new base has closed a gap, the gap is still reported as critical for this long, so that operators
+ * notice it. `backups list` shows the gap until it is pruned.
  */
 const GAP_CRITICAL_MS = 86_400_000;
 const UNTIL_NEW_BASE = 'No later moment can be restored until the follower takes a new base.';
 const FOLLOW = nextCommand('backup', '--follow', '--data');
 const BACK_UP = nextCommand('backup', '--data');
 
-/** Returns nothing if no record was ever archived. An unreachable repository is reported by another finding. */
+/**
+ * Returns nothing if no record was ever archived. An unreachable repository is reported by another finding.
+ */
 export async function assessArchive(
   repository: Repository | undefined,
   fingerprint: bigint | undefined,
@@ -68,7 +70,9 @@ export const ARCHIVE_CHECKS: Checks = {
     const ended = archive.restorable.findLast(({ history }) => history < broken.number);
     const since = ended === undefined ? 'before' : `between ${momentText(ended.until)} and`;
     return {
-      message: `${describeGaps(broken.gaps)} No moment ${since} ${momentText(resumed.from)} can be restored. Later moments can.`,
+      message:
+        `${describeGaps(broken.gaps)} No moment ${since} ${momentText(resumed.from)} can be restored. ` +
+        'Later moments can.',
       ...(archive.checkedAt - resumed.from > GAP_CRITICAL_MS && { severity: 'info' }),
     };
   },
@@ -80,9 +84,12 @@ export const ARCHIVE_CHECKS: Checks = {
     const remedy =
       lost === undefined
         ? 'No moment from before that can be restored.'
-        : `The archive still has them: \`vlog-dr restore --to ${new Date(lost.until).toISOString()}\` restores that moment onto empty nodes, without the work since.`;
+        : `The archive still has them: \`vlog-dr restore --to ${new Date(lost.until).toISOString()}\` ` +
+          'restores that moment onto empty nodes, without the work since.';
     return {
-      message: `${describeRollback(history.rolledBack)} This was noticed at ${momentText(history.startedAt)}. ${remedy}`,
+      message:
+        `${describeRollback(history.rolledBack)} This was noticed at ` +
+        `${momentText(history.startedAt)}. ${remedy}`,
       ...(archive.checkedAt - history.startedAt > GAP_CRITICAL_MS && { severity: 'info' }),
     };
   },
@@ -93,7 +100,9 @@ export const ARCHIVE_CHECKS: Checks = {
       return undefined;
     return advise(
       state,
-      `The record archive is ${durationText(archive.lagSeconds * 1_000)} behind the cluster. A restore would lose the work since then. Check that the follower is running, and read its alarms. If you have stopped it permanently, run \`vlog-dr backup --data --stop-following\`.`,
+      `The record archive is ${durationText(archive.lagSeconds * 1_000)} behind the cluster. A restore ` +
+        'would lose the work since then. Check that the follower is running, and read its alarms. ' +
+        'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
     );
   },
 
@@ -121,7 +130,8 @@ export const ARCHIVE_CHECKS: Checks = {
     if (state.archive?.problems.length !== 0) return undefined;
     return advise(
       state,
-      `The records that were archived since ${momentText(newest.startedAt)} cannot be restored, because no base precedes them. A running follower takes one, or raises the alarm baseFailing.`,
+      `The records that were archived since ${momentText(newest.startedAt)} cannot be restored, ` +
+        'because no base precedes them. A running follower takes one, or raises the alarm baseFailing.',
     );
   },
 };

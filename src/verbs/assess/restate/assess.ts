@@ -32,19 +32,20 @@ import { assessNodes } from './servers.ts';
 import { describeStandby, findReplacement, findStandby } from './standby.ts';
 
 /**
- * How long a transient finding must last to be reported. A new leader or node seals a log and extends it a moment
- * later, without an operator.
+ * How long a transient finding must last to be reported. A new leader or node seals a log and extends it a
+ * moment later, without an operator.
  */
 const PASSING_MS = 5_000;
 /** The overall time limit. With many logs, every observation may catch some log between two segments. */
 const PATIENCE_MS = 20_000;
 
 /**
- * Assesses a Restate cluster read-only, even if most nodes are down. Nodes are reported by name, as operators know
- * them.
+ * Assesses a Restate cluster read-only, even if most nodes are down. Nodes are reported by name, as operators
+ * know them.
  */
 export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<Assessment> {
-  // Each finding has its own timer, because one that first appears in a late observation may be transient too.
+  // Each finding has its own timer, because one that first appears in a late observation may be transient
+  // too.
   const firstSeenAt = new Map<string, number>();
   let deadline: number | undefined;
   for (;;) {
@@ -59,7 +60,8 @@ export async function assessRestate(deps: RestateDeps, clock: Clock): Promise<As
       firstSeenAt.set(key, now);
       callIfSealed(deps, finding);
     }
-    // The deadline starts after the first observation, which can itself exceed the limit if there are many logs.
+    // The deadline starts after the first observation, which can itself exceed the limit if there are many
+    // logs.
     deadline ??= now + PATIENCE_MS;
     const timers = [...passing.keys()].map((key) => (firstSeenAt.get(key) ?? now) + PASSING_MS);
     const decidedAt = Math.min(deadline, Math.max(...timers));
@@ -76,16 +78,17 @@ function findingKey({ code, logId, servers }: ReportedFinding, { logs, metaStore
 }
 
 /**
- * Restate extends a sealed log only when its next record arrives, so an idle log stays sealed although it is healthy. A
- * no-op call appends a record. The call is not awaited, because the next observation shows its result.
+ * Restate extends a sealed log only when its next record arrives, so an idle log stays sealed although it is
+ * healthy. A no-op call appends a record. The call is not awaited, because the next observation shows its
+ * result.
  */
 function callIfSealed({ cluster }: RestateDeps, { code, logId }: ReportedFinding): void {
   if (code === 'LOG_STUCK_SEALED') cluster.answers(Number(logId)).catch(() => undefined);
 }
 
 /**
- * Checks whether a finding may be transient: a log is between two segments, a node is catching up, or all nodes of a
- * log are reachable but slow or still joining.
+ * Checks whether a finding may be transient: a log is between two segments, a node is catching up, or all
+ * nodes of a log are reachable but slow or still joining.
  */
 function mayPass({ code, servers }: ReportedFinding, { logServers }: Assessment): boolean {
   const isJoining = (name: string) => logServers.some(({ id, state }) => id === name && state === 'waiting');
@@ -187,7 +190,8 @@ async function assessOnce(
       generation: null,
     },
     ...state,
-    // The logs that such nodes report are empty or belong to another cluster, and their verdicts would mislead.
+    // The logs that such nodes report are empty or belong to another cluster, and their verdicts would
+    // mislead.
     ...(findings.some(({ code }) => code === 'CLUSTER_LOST') && { logs: [], partitions: [] }),
     ...point,
     ...tested,
@@ -211,7 +215,10 @@ async function observeForAssessment(deps: RestateDeps): Promise<RestateObservati
   return await observeRestate(deps, { ...extra, useRepository: true });
 }
 
-/** Nodes keep learning new versions while the store is read, so a store that seems out of date is read once more. */
+/**
+ * Nodes keep learning new versions while the store is read, so a store that seems out of date is read once
+ * more.
+ */
 async function outdatedIn(
   { registers }: RestateDeps['cluster'],
   { store, nodes, evidence }: RestateObservation,
@@ -219,8 +226,8 @@ async function outdatedIn(
   const { table } = evidence.sets.find(({ source }) => source === 'store') ?? {};
   const lacks = (versions: ReadonlyMap<string, number>): string | undefined => {
     const without = table?.partitions.find(({ id }) => !versions.has(`${EPOCH_PREFIX}${id}`));
-    // No node caches the epoch registers. A missing register starts again at the first epoch, and a node that has seen
-    // a later epoch then stops itself.
+    // No node caches the epoch registers. A missing register starts again at the first epoch, and a node that
+    // has seen a later epoch then stops itself.
     return without === undefined
       ? outdatedStore(versions, nodes)
       : `it has no ${EPOCH_PREFIX}${without.id}, and nodes stop themselves at the next leader change`;
@@ -237,7 +244,8 @@ function versionsIn(registers: RegisterSet): ReadonlyMap<string, number> {
 const NOT_ON_LOG_SERVERS: Problem = {
   weighs: 'unproven',
   message:
-    'The log has a loglet that is not on the log-servers, so only a backup or a running node can supply its chain.',
+    'The log has a loglet that is not on the log-servers, ' +
+    'so only a backup or a running node can supply its chain.',
 };
 
 async function assessLogs(
@@ -278,8 +286,8 @@ async function assessLogs(
 }
 
 /**
- * A reachable node finds the tail over the cluster's own connections, so it sees log-servers that this machine cannot
- * reach.
+ * A reachable node finds the tail over the cluster's own connections, so it sees log-servers that this
+ * machine cannot reach.
  */
 async function isTailOpen(cluster: RestateDeps['cluster'], logId: number): Promise<boolean> {
   return (await ignorePortError(() => cluster.findTail(logId)))?.state === 'open';
@@ -320,7 +328,10 @@ function assessPartitions(
   });
 }
 
-/** Lists the replicas whose next record is in a segment of a lost node, or in a segment that has left the chain. */
+/**
+ * Lists the replicas whose next record is in a segment of a lost node, or in a segment that has left the
+ * chain.
+ */
 function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, chains: Chains | undefined) {
   const givenUp = listGivenUp(nodes, chains);
   const isLost = (id: number) => givenUp.has(id);
@@ -332,7 +343,10 @@ function waitingCopies({ evidence }: RestateObservation, { nodes }: RebuiltSet, 
   });
 }
 
-/** For Restate, `seal` and `reconfigure` take one log at a time, so each cause gets the command for its first log. */
+/**
+ * For Restate, `seal` and `reconfigure` take one log at a time, so each cause gets the command for its first
+ * log.
+ */
 function causesIn(findings: Assessment['findings']): Assessment['causes'] {
   return groupByCause(findings).map((cause) => ({
     ...cause,

@@ -7,7 +7,10 @@ import { CHAINS } from '../../../core/restate/values.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Assessment } from '../result.ts';
 
-/** Compares the newest backup with the registers. `lastVersion` refers to the chains, and `behind` to all registers. */
+/**
+ * Compares the newest backup with the registers. `lastVersion` refers to the chains, and `behind` to all
+ * registers.
+ */
 export interface RegistersBackupState extends Readonly<Assessment['backup']> {
   /** The registers whose newest value is not in the backup. */
   readonly without: readonly string[];

@@ -5,11 +5,11 @@ import type { RestateContext, RestateObservation } from '../../../engines/restat
 const POLL_MS = 250;
 
 /**
- * Waits until the cluster differs from an observation, or until the time `until`. A poll costs a few small requests,
- * whereas an observation asks about every log and calls every partition.
+ * Waits until the cluster differs from an observation, or until the time `until`. A poll costs a few small
+ * requests, whereas an observation asks about every log and calls every partition.
  *
- * The polls notice a new segment, a node that joins, and a replica that starts or catches up. They may miss other changes,
- * so the caller must observe the cluster again in either case.
+ * The polls notice a new segment, a node that joins, and a replica that starts or catches up. They may miss
+ * other changes, so the caller must observe the cluster again in either case.
  */
 export async function awaitChange(
   { deps, clock }: RestateContext,

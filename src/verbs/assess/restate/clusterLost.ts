@@ -17,7 +17,9 @@ import type { ReportedFinding } from '../result.ts';
 
 const PLAYBOOK = 'restate-all-disks-lost';
 
-/** The findings that still matter once the data is known to be lost. All others advise on logs that are gone. */
+/**
+ * The findings that still matter once the data is known to be lost. All others advise on logs that are gone.
+ */
 const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
   'METASTORE_UNREACHABLE',
   'CREDENTIALS_REFUSED',
@@ -35,8 +37,9 @@ interface Checked {
 }
 
 /**
- * Revises the findings if the repository holds more than the nodes do. The other checks cannot tell, because a node
- * with a new disk looks like one that has lost only its metadata. An unreadable repository is a finding of its own.
+ * Revises the findings if the repository holds more than the nodes do. The other checks cannot tell, because
+ * a node with a new disk looks like one that has lost only its metadata. An unreadable repository is a
+ * finding of its own.
  */
 export async function withRepository(deps: RestateDeps, checked: Checked): Promise<ReportedFinding[]> {
   const { value } = await orUnreadable(
@@ -67,8 +70,11 @@ async function findLoss(deps: RestateDeps, checked: Checked): Promise<ReportedFi
       unheard.length > 0 &&
       `${listed(unheard)} did not answer, and may still hold records.`,
     backedUp.dataUntil === undefined
-      ? `The repository has only the metadata of cluster ${backedUp.fingerprint}, not its records. Look for the old disks, or for copies of the volumes and a restore point.`
-      : `The repository has the data of cluster ${backedUp.fingerprint} up to ${momentText(backedUp.dataUntil)}; the plan of the restore verifies it. If the old disks are gone, restore it.`,
+      ? `The repository has only the metadata of cluster ${backedUp.fingerprint}, not its records. ` +
+          'Look for the old disks, or for copies of the volumes and a restore point.'
+      : `The repository has the data of cluster ${backedUp.fingerprint} up to ` +
+          `${momentText(backedUp.dataUntil)}; the plan of the restore verifies it. ` +
+          'If the old disks are gone, restore it.',
     deps.fingerprint === undefined && `Set \`cluster.fingerprint\` to "${backedUp.fingerprint}".`,
     'Do not rebuild the metadata, and do not run `restatectl provision`.',
   ).join(' ');
@@ -80,7 +86,9 @@ async function findLoss(deps: RestateDeps, checked: Checked): Promise<ReportedFi
         ...advice,
         code: 'NODES_NOT_EMPTY',
         servers,
-        message: `A restore needs empty nodes, but there is data on ${listed(servers)}. \`vlog-dr empty-nodes\` shows what each node holds, and moves it aside if you consent.`,
+        message:
+          `A restore needs empty nodes, but there is data on ${listed(servers)}. ` +
+          '`vlog-dr empty-nodes` shows what each node holds, and moves it aside if you consent.',
       },
     ...findings.filter(({ code }) => STILL_RELEVANT.has(code)),
   );
@@ -105,8 +113,11 @@ function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
     empty: 'The reachable nodes have empty disks: they hold no metadata, records or service state.',
     provisioned: `The nodes hold none of the old data, and were provisioned as a new cluster (fingerprint ${other?.fingerprint}).${other?.mayHaveWork ? ' Services are registered in it. If you created it on purpose, set `cluster.fingerprint` to it instead of restoring.' : ''}`,
     marked:
-      'Every log-server has reported that its disk is empty. The metadata store has survived, but a restore needs an empty one, and nodes with empty directories.',
-    short: `The nodes have lost records: the repository knows of later records of ${logsText(shortLogs.map(String))} than they hold.`,
+      'Every log-server has reported that its disk is empty. The metadata store has survived, ' +
+      'but a restore needs an empty one, and nodes with empty directories.',
+    short:
+      'The nodes have lost records: ' +
+      `the repository knows of later records of ${logsText(shortLogs.map(String))} than they hold.`,
   }[kind];
 }
 
@@ -124,15 +135,23 @@ function explainOtherCluster(
     if (restoredAt !== undefined)
       return {
         ...finding,
-        message: `${node.name} is part of the cluster that was restored from this one at ${momentText(restoredAt)}. The configuration is out of date: set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the node.`,
+        message:
+          `${node.name} is part of the cluster that was restored from this ` +
+          `one at ${momentText(restoredAt)}. The configuration is out of date: ` +
+          `set \`cluster.fingerprint\` to "${fingerprint}". Do not stop or empty the node.`,
       };
     if (isInUse || dataUntil === undefined) return finding;
-    const fallback = `If the old data cannot be recovered, the repository has it up to ${momentText(dataUntil)}: see \`vlog-dr empty-nodes\`.`;
+    const fallback =
+      `If the old data cannot be recovered, the repository has it up to ${momentText(dataUntil)}: ` +
+      'see `vlog-dr empty-nodes`.';
     return { ...finding, message: `${message} ${fallback}` };
   });
 }
 
-/** If `init` was run against nodes that had provisioned themselves, the configuration names their new, unused cluster. */
+/**
+ * If `init` was run against nodes that had provisioned themselves, the configuration names their new, unused
+ * cluster.
+ */
 async function findPredecessor(
   { backups, name }: RestateDeps,
   { findings, observation }: Checked,
@@ -148,7 +167,11 @@ async function findPredecessor(
       'init',
       ...['--from-repository', repository, '--cluster-id', String(fingerprint), '--out', 'recovered.yaml'],
     );
-    const message = `This cluster has no services, but the repository has the data of cluster ${fingerprint}, which has the same name, up to ${momentText(dataUntil)}. If these nodes replace that cluster, set \`cluster.fingerprint\` to "${fingerprint}" and assess again. The command recovers its whole configuration instead; add any \`--repo-*\` flags that the repository needs.`;
+    const message =
+      `This cluster has no services, but the repository has the data of cluster ${fingerprint}, ` +
+      `which has the same name, up to ${momentText(dataUntil)}. If these nodes replace that cluster, ` +
+      `set \`cluster.fingerprint\` to "${fingerprint}" and assess again. The command recovers its ` +
+      'whole configuration instead; add any `--repo-*` flags that the repository needs.';
     const finding = {
       code: 'RESTORE_AVAILABLE',
       severity: 'warning',

@@ -35,7 +35,9 @@ export const COPY_CHECKS: Checks = {
       ? undefined
       : snapshots.defects.map(({ partitionId, reason }) => ({
           logId: logId(String(partitionId)),
-          message: `A new replica of partition ${partitionId} could not start from ${snapshots.url}: ${reason}. The command takes new snapshots. Check that no expiry rule of the bucket deletes them.`,
+          message:
+            `A new replica of partition ${partitionId} could not start from ${snapshots.url}: ${reason}. ` +
+            'The command takes new snapshots. Check that no expiry rule of the bucket deletes them.',
           next: REPAIR,
         })),
 
@@ -44,7 +46,9 @@ export const COPY_CHECKS: Checks = {
     if (snapshots.state === 'failed')
       return {
         severity: 'warning',
-        message: `The partition snapshots in ${snapshots.url} could not be read (${snapshots.reason}). Check \`partitionSnapshots\` in the configuration, and its credentials.`,
+        message:
+          `The partition snapshots in ${snapshots.url} could not be read (${snapshots.reason}). ` +
+          'Check `partitionSnapshots` in the configuration, and its credentials.',
         next,
       };
     const areNeeded =
@@ -52,7 +56,8 @@ export const COPY_CHECKS: Checks = {
     if (snapshots.state === 'checked' || !areNeeded) return undefined;
     return {
       message:
-        "Logs are trimmed, so new replicas depend on partition snapshots, which were not examined. Set `partitionSnapshots` in the configuration to Restate's `worker.snapshots.destination`.",
+        'Logs are trimmed, so new replicas depend on partition snapshots, which were not examined. ' +
+        "Set `partitionSnapshots` in the configuration to Restate's `worker.snapshots.destination`.",
       next,
     };
   },
@@ -63,13 +68,19 @@ export const COPY_CHECKS: Checks = {
     if (actual === undefined || state.isWithheld || isAfterLoss) return undefined;
     if (configured !== undefined && copiesIn(configured) > actual)
       return {
-        message: `The cluster keeps ${inflect(actual, 'a single copy', `${actual} copies`)} of its logs or partitions, although \`default-replication\` on its nodes is ${formatReplication(configured)}. Restate reads that setting only when a cluster is provisioned. The command raises the replication.`,
+        message:
+          `The cluster keeps ${inflect(actual, 'a single copy', `${actual} copies`)} of its logs or ` +
+          `partitions, although \`default-replication\` on its nodes is ${formatReplication(configured)}. ` +
+          'Restate reads that setting only when a cluster is provisioned. ' +
+          'The command raises the replication.',
         next: nextCommand('repair', '--replication', formatReplication(configured)),
       };
     if (actual > 1 || nodes < 2) return undefined;
     return {
       severity: 'info',
-      message: `The cluster has ${nodes} log-servers, but keeps a single copy of its logs or partitions. The loss of one node can stop it and lose data.`,
+      message:
+        `The cluster has ${nodes} log-servers, but keeps a single copy of its logs or partitions. ` +
+        'The loss of one node can stop it and lose data.',
       next: nextCommand('repair', '--replication', formatReplication({ node: 2 })),
     };
   },
@@ -85,7 +96,9 @@ function explainShortfall(
     .map(({ id }) => id);
   if (working === 0 && down.length > 0)
     return {
-      message: `Its state may exist only on ${listed(down)}. Bring back the missing nodes with their directories.`,
+      message:
+        `Its state may exist only on ${listed(down)}. ` +
+        'Bring back the missing nodes with their directories.',
       playbook: LOST_SERVERS,
     };
   const [first] = stalled;
@@ -98,7 +111,9 @@ function explainShortfall(
   const reset = nextCommand('repair', '--reset-partitions', name);
   if (last?.broken !== undefined)
     return {
-      message: `The replica on ${name} has stopped (${last.broken}). The command rebuilds that node's partition store.`,
+      message:
+        `The replica on ${name} has stopped (${last.broken}). ` +
+        "The command rebuilds that node's partition store.",
       next: reset,
     };
   if (logServers.some(({ id, node }) => id === name && node?.isStorageFailed))
@@ -110,18 +125,25 @@ function explainShortfall(
   const needsSnapshot = (last?.appliedLsn ?? 0n) < trimmed;
   if (needsSnapshot && snapshotRepository === 'none')
     return {
-      message: `${state}. The log is trimmed up to LSN ${trimmed}, and Restate has no snapshot repository from which a replica could start. Set \`worker.snapshots.destination\` on every node, restart the nodes one at a time, and run the command.`,
+      message:
+        `${state}. The log is trimmed up to LSN ${trimmed}, and Restate has no snapshot repository ` +
+        'from which a replica could start. Set `worker.snapshots.destination` on every node, ' +
+        'restart the nodes one at a time, and run the command.',
       next: REPAIR,
     };
   const defect =
     snapshots.state === 'checked' && snapshots.defects.find((one) => one.partitionId === partitionId);
   if (defect)
     return {
-      message: `${state}, and the partition has no usable snapshot: ${defect.reason}. The command takes a new one.`,
+      message:
+        `${state}, and the partition has no usable snapshot: ${defect.reason}. ` +
+        'The command takes a new one.',
       next: REPAIR,
     };
   return {
-    message: `${state}. The cause is unknown: read the log of restate-server on ${name}. Unless it is still downloading a snapshot, run the command, which rebuilds that node's partition store.`,
+    message:
+      `${state}. The cause is unknown: read the log of restate-server on ${name}. Unless it is still ` +
+      "downloading a snapshot, run the command, which rebuilds that node's partition store.",
     next: reset,
   };
 }

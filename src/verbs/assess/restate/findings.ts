@@ -38,16 +38,21 @@ const CHECKS: Checks = {
       return {
         ...playbookFor(metaStore.kind, remembering.length > 0),
         message:
-          'The metadata store has no leader, because its members have moved. Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
+          'The metadata store has no leader, because its members have moved. ' +
+          'Never run `restatectl provision`, because it creates a new cluster that overwrites your logs.',
         next: REBUILD,
       };
     const from =
       remembering.length === 0
         ? 'No node has its registers in cache. They can be rebuilt from the log-servers and a backup.'
-        : `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`;
+        : `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} ` +
+          `its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`;
     return {
       ...playbookFor(metaStore.kind, remembering.length > 0),
-      message: `The metadata store is lost. Logs that still take records continue to do so, but a reconfiguration would seal them and then fail. Nodes that are waiting for the store take no records. Never run \`restatectl provision\`, because it creates a new cluster that overwrites your logs. ${from}`,
+      message:
+        'The metadata store is lost. Logs that still take records continue to do so, but a reconfiguration ' +
+        'would seal them and then fail. Nodes that are waiting for the store take no records. Never run ' +
+        `\`restatectl provision\`, because it creates a new cluster that overwrites your logs. ${from}`,
       next: REBUILD,
     };
   },
@@ -56,7 +61,10 @@ const CHECKS: Checks = {
     outdated === undefined
       ? undefined
       : {
-          message: `The metadata store is out of date: ${outdated}. It may have been restored from an old copy. Do not restart a node, and do not reconfigure a log, which would leave the log sealed. The command brings the store up to date.`,
+          message:
+            `The metadata store is out of date: ${outdated}. It may have been restored from an old copy. ` +
+            'Do not restart a node, and do not reconfigure a log, which would leave the log sealed. ' +
+            'The command brings the store up to date.',
           next: REBUILD,
         },
 
@@ -66,7 +74,10 @@ const CHECKS: Checks = {
     if (metaStore.health !== 'lost' || metaStore.kind !== 'etcd' || silent.length === 0) return undefined;
     return {
       playbook: 'restate-etcd-lost',
-      message: `etcd ${inflect(silent.length, 'member')} ${listed(silent)} ${inflect(silent.length, 'does', 'do')} not answer. Nothing can be written to etcd, and a node that is restarted now will crash.`,
+      message:
+        `etcd ${inflect(silent.length, 'member')} ${listed(silent)} ` +
+        `${inflect(silent.length, 'does', 'do')} not answer. ` +
+        'Nothing can be written to etcd, and a node that is restarted now will crash.',
     };
   },
 
@@ -74,7 +85,10 @@ const CHECKS: Checks = {
     if (metaStore.health === 'ok')
       return outsideStore.map((name) => ({
         servers: [name],
-        message: `${name} has joined the cluster, but not its metadata store, which therefore survives fewer failures. That happens if a node has replaced one of the same name, and its metadata directory still names the old id. The command restarts it, and replaces that directory if necessary.`,
+        message:
+          `${name} has joined the cluster, but not its metadata store, which therefore survives fewer ` +
+          'failures. That happens if a node has replaced one of the same name, and its metadata directory ' +
+          'still names the old id. The command restarts it, and replaces that directory if necessary.',
         next: nextCommand('repair', '--restart', name),
       }));
     if (metaStore.health !== 'degraded') return undefined;
@@ -84,7 +98,10 @@ const CHECKS: Checks = {
     );
     if (down.length === 0 && hidden.length > 0) return undefined;
     return {
-      message: `The metadata store is working without ${listed(down.map(({ id }) => id))}. ${describeNonVoters(metaStore)?.concat(' ') ?? ''}Do not restart a node until every address of the store serves, because the node may fail to start.`,
+      message:
+        `The metadata store is working without ${listed(down.map(({ id }) => id))}. ` +
+        `${describeNonVoters(metaStore)?.concat(' ') ?? ''}Do not restart a node until every ` +
+        'address of the store serves, because the node may fail to start.',
     };
   },
 
@@ -98,7 +115,10 @@ const CHECKS: Checks = {
       .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
       .map(({ id }) => ({
         servers: [id],
-        message: `${id} has not joined the cluster, but its log-store answers. If this persists, \`metadata-client.addresses\` in its configuration lists no working member. Add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
+        message:
+          `${id} has not joined the cluster, but its log-store answers. ` +
+          'If this persists, `metadata-client.addresses` in its configuration lists no working member. ' +
+          `Add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
       }));
   },
 
@@ -109,7 +129,11 @@ const CHECKS: Checks = {
         playbook: LOST_SERVERS,
         logId,
         servers: silentIn(last),
-        message: `Log ${logId} cannot be sealed: ${describeResponders(last)}. With replication ${last.durability}, the other nodes may have the only copies of some records. Bring one of them back. If they are permanently lost, the command plans to continue all logs without them, and shows what would be lost.`,
+        message:
+          `Log ${logId} cannot be sealed: ${describeResponders(last)}. ` +
+          `With replication ${last.durability}, the other nodes may have the only copies of some records. ` +
+          'Bring one of them back. If they are permanently lost, ' +
+          'the command plans to continue all logs without them, and shows what would be lost.',
         next: nextCommand('rebuild-metastore', '--without-silent'),
       })),
 
@@ -117,7 +141,9 @@ const CHECKS: Checks = {
     isWithheld
       ? {
           message:
-            'A restore point is being created, or its creation was interrupted. Until it finishes, no log gets a new segment, and sealed logs take no records. This normally takes seconds. If it persists, the command releases the logs.',
+            'A restore point is being created, or its creation was interrupted. ' +
+            'Until it finishes, no log gets a new segment, and sealed logs take no records. ' +
+            'This normally takes seconds. If it persists, the command releases the logs.',
           next: nextCommand('restore-point release'),
         }
       : undefined,
@@ -126,13 +152,16 @@ const CHECKS: Checks = {
     stuckLogs(state, 'nothing: sealed').map(({ logId, segments }) => ({
       playbook: LOG_STUCK,
       logId,
-      message: `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} is sealed and has no successor. No records are lost.`,
+      message:
+        `Log ${logId} takes no records: its last loglet ${segments.at(-1)?.logletId ?? ''} ` +
+        'is sealed and has no successor. No records are lost.',
       next: nextCommand('reconfigure', logId),
     })),
 
   LOG_NOT_WRITABLE: (state) =>
     stuckLogs(state, 'nothing: members missing').map(({ logId, segments }) => {
-      // A node that is waiting for the metadata store reports the records that it holds, but accepts no new ones.
+      // A node that is waiting for the metadata store reports the records that it holds, but accepts no new
+      // ones.
       const find = (id: string) => state.logServers.find((one) => one.id === id);
       const nodeset = segments.at(-1)?.nodeset ?? [];
       const servers = nodeset.filter((id) => find(id)?.state !== 'ok' || find(id)?.node?.isStorageFailed);
@@ -141,7 +170,9 @@ const CHECKS: Checks = {
         return {
           logId,
           servers,
-          message: `Log ${logId} takes no records, because too few of its nodes store them without ${listed(servers)}. Free or repair the disk of ${failed}, and then run the command.`,
+          message:
+            `Log ${logId} takes no records, because too few of its nodes store them without ` +
+            `${listed(servers)}. Free or repair the disk of ${failed}, and then run the command.`,
           next: nextCommand('repair', '--restart', failed),
         };
       return {
@@ -151,11 +182,15 @@ const CHECKS: Checks = {
         ...(servers.length === 0
           ? {
               severity: 'warning' as const,
-              message: `It is unknown whether log ${logId} takes records, because its nodes answer too slowly. Run the assessment again.`,
+              message:
+                `It is unknown whether log ${logId} takes records, because its nodes answer too slowly. ` +
+                'Run the assessment again.',
               next: nextCommand('assess'),
             }
           : {
-              message: `Log ${logId} takes no records: without ${listed(servers)}, too few nodes are left for its last loglet. It can continue in a new loglet.`,
+              message:
+                `Log ${logId} takes no records: without ${listed(servers)}, ` +
+                'too few nodes are left for its last loglet. It can continue in a new loglet.',
               next: nextCommand('reconfigure', logId),
             }),
       };
@@ -192,20 +227,29 @@ const CHECKS: Checks = {
       if (leaderless.includes(id) && outdated === undefined)
         return {
           ...head,
-          message: `Partition ${id} has no leader, so calls to it wait. The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, which ${inflect(replicas.length, 'has', 'have')} its state: start any node that is down, and read the logs of the others.`,
+          message:
+            `Partition ${id} has no leader, so calls to it wait. ` +
+            `The nodes normally elect one within seconds. If this persists, check ${listed(replicas)}, ` +
+            `which ${inflect(replicas.length, 'has', 'have')} its state: start any node that is down, ` +
+            'and read the logs of the others.',
         };
       const symptom = `Partition ${id} does not answer calls (${detail}), although its log takes records.`;
       if (outdated !== undefined || staleEpochs.includes(id))
         return {
           ...head,
-          message: `${symptom} Its leader epoch in the metadata store is out of date. The command gives it a leader with a later epoch.`,
+          message:
+            `${symptom} Its leader epoch in the metadata store is out of date. ` +
+            'The command gives it a leader with a later epoch.',
           next: REBUILD,
         };
       if (partitionCopies.some(({ partitionId, working }) => partitionId === id && working === 0))
         return { ...head, message: `${symptom} None of its replicas works.` };
       return {
         ...head,
-        message: `${symptom} The cause is unknown: read the log of restate-server on ${leader ?? listed(replicas)}. The command restarts the leader with a new epoch, which helps if the metadata was restored from an old copy.`,
+        message:
+          `${symptom} The cause is unknown: read the log of restate-server on ` +
+          `${leader ?? listed(replicas)}. The command restarts the leader with a new epoch, ` +
+          'which helps if the metadata was restored from an old copy.',
         next: REBUILD,
       };
     }),
@@ -217,23 +261,31 @@ const CHECKS: Checks = {
       return waiting.map(({ partitionId, node }) => ({
         ...advice,
         servers: [node],
-        message: `The copy of partition ${partitionId} on ${node} has not caught up: it needs records that may have been lost with ${listed(lost)}. The command starts it from a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
+        message:
+          `The copy of partition ${partitionId} on ${node} has not caught up: ` +
+          `it needs records that may have been lost with ${listed(lost)}. ` +
+          `The command starts it from a snapshot. Before Restate 1.7.3, restart ${node} afterwards.`,
       }));
     const taking = logServers.filter(({ state, node }) => state === 'ok' && node?.storage === 'read-write');
     const then =
       taking.length < before
-        ? 'Start new nodes with new names and empty directories, and then run the command. To reuse a name, give it to the `--rejoin` option of `repair` instead.'
+        ? 'Start new nodes with new names and empty directories, and then run the command. ' +
+          'To reuse a name, give it to the `--rejoin` option of `repair` instead.'
         : 'There are enough nodes, and the command restores the missing copies.';
     return {
       ...advice,
-      message: `Since ${listed(lost)} ${inflect(lost.length, 'was', 'were')} given up, new records have ${plural(now, 'copy')} instead of ${before}. ${then}`,
+      message:
+        `Since ${listed(lost)} ${inflect(lost.length, 'was', 'were')} given up, ` +
+        `new records have ${plural(now, 'copy')} instead of ${before}. ${then}`,
     };
   },
 
   BACKUP_MISSING: ({ saved: { lastVersion, problem } }) =>
     lastVersion === null && problem === undefined
       ? {
-          message: `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features are not stored on the log-servers, and cannot be recovered without a backup.`,
+          message:
+            `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features ` +
+            'are not stored on the log-servers, and cannot be recovered without a backup.',
           next: BACKUP,
         }
       : undefined,
@@ -246,7 +298,9 @@ const CHECKS: Checks = {
   SERVICES_NONE: ({ metaStore: { health, registers = {} } }) =>
     health !== 'lost' && !(SCHEMA in registers)
       ? {
-          message: `No service is registered: the store has no ${SCHEMA}. After a rebuild without a backup, register the deployments again. State and invocations are safe in the partitions.`,
+          message:
+            `No service is registered: the store has no ${SCHEMA}. After a rebuild without a backup, ` +
+            'register the deployments again. State and invocations are safe in the partitions.',
         }
       : undefined,
 
@@ -254,7 +308,11 @@ const CHECKS: Checks = {
     const registered = metaStore.registers?.[SCHEMA];
     if (registered === undefined || registered >= appliedSchema) return undefined;
     return {
-      message: `The store has version ${registered} of the registered services, but partitions have used version ${appliedSchema}. The deployments that were registered in between are missing, which happens after a rebuild from an older backup. ${HOW_TO_SEE_SERVICES} No state is lost. Register those deployments again: \`restate deployments register URL\`.`,
+      message:
+        `The store has version ${registered} of the registered services, but partitions have used ` +
+        `version ${appliedSchema}. The deployments that were registered in between are missing, ` +
+        `which happens after a rebuild from an older backup. ${HOW_TO_SEE_SERVICES} No state is lost. ` +
+        'Register those deployments again: `restate deployments register URL`.',
     };
   },
 
@@ -262,7 +320,8 @@ const CHECKS: Checks = {
     snapshotRepository === 'none'
       ? {
           message:
-            'No snapshot repository is configured in Restate. Once a log is trimmed, its partition can run only on nodes that already have its state.',
+            'No snapshot repository is configured in Restate. ' +
+            'Once a log is trimmed, its partition can run only on nodes that already have its state.',
         }
       : undefined,
 
@@ -272,7 +331,9 @@ const CHECKS: Checks = {
   LOG_NOT_EXAMINED: ({ otherLoglets }) =>
     otherLoglets.map(({ logId, kind }) => ({
       logId,
-      message: `Log ${logId} uses the ${kind} loglet, whose records vlog-dr can neither examine nor recover. To change that, run \`restatectl config set --log-provider replicated --log-replication 1\`.`,
+      message:
+        `Log ${logId} uses the ${kind} loglet, whose records vlog-dr can neither examine nor recover. ` +
+        'To change that, run `restatectl config set --log-provider replicated --log-replication 1`.',
       next: nextCommand('assess'),
     })),
 };
@@ -284,7 +345,9 @@ function isStoreHidden({ storeAccessFailure, logServers, metaStore }: RestateSta
   return isRefused && logServers.every(({ state }) => state === 'unreachable');
 }
 
-/** Lists the logs whose last loglet can be assessed. It cannot be if one of its nodes refuses our connection. */
+/**
+ * Lists the logs whose last loglet can be assessed. It cannot be if one of its nodes refuses our connection.
+ */
 function withLast({ logs, logServers }: RestateState) {
   const refusing = logServers.filter(({ node }) => node?.accessFailure !== undefined).map(({ id }) => id);
   return logs.flatMap(({ logId, segments, taking }) => {
@@ -295,7 +358,10 @@ function withLast({ logs, logServers }: RestateState) {
   });
 }
 
-/** Returns the register names for a message. Each partition has an epoch register, so many of those are summarized. */
+/**
+ * Returns the register names for a message. Each partition has an epoch register, so many of those are
+ * summarized.
+ */
 function registersIn(keys: readonly string[]): string[] {
   const others = keys.filter((key) => !key.startsWith(EPOCH_PREFIX));
   const epochs = keys.length - others.length;
@@ -307,8 +373,8 @@ function serves({ state, isServing, isVoter }: RestateState['metaStore']['member
 }
 
 /**
- * Chooses the playbook for a lost metadata store. A built-in store gets a different playbook if no node has cached its
- * registers. That playbook asks for other evidence, and the nodes themselves say what not to do.
+ * Chooses the playbook for a lost metadata store. A built-in store gets a different playbook if no node has
+ * cached its registers. That playbook asks for other evidence, and the nodes themselves say what not to do.
  */
 function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?: string } {
   // The recommended command is enough here, because no node has to be stopped or started.
@@ -318,8 +384,8 @@ function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?:
 }
 
 /**
- * Lists the logs whose `taking` has this value, except those that cannot be sealed. Returns none if the store is lost
- * or stale, or if segments are withheld, because that problem must be fixed first.
+ * Lists the logs whose `taking` has this value, except those that cannot be sealed. Returns none if the store
+ * is lost or stale, or if segments are withheld, because that problem must be fixed first.
  */
 function stuckLogs({ logs, metaStore, outdated, isWithheld }: RestateState, taking: string): AssessedLog[] {
   if (metaStore.health === 'lost' || outdated !== undefined || isWithheld) return [];

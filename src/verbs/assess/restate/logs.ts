@@ -23,7 +23,9 @@ import type { AssessedLog, Assessment } from '../result.ts';
 
 interface LogContext {
   readonly nodes: readonly ClusterNode[];
-  /** Nodes that respond to queries about their stored records, whether or not they have joined the cluster. */
+  /**
+   * Nodes that respond to queries about their stored records, whether or not they have joined the cluster.
+   */
   readonly alive: ReadonlySet<number>;
   /** Nodes that take part in the cluster, including those that this machine cannot reach. */
   readonly running: ReadonlySet<number>;
@@ -37,7 +39,10 @@ interface LogContext {
 
 type AssessedSegment = AssessedLog['segments'][number];
 
-/** Assesses the current state of a log. It reports only records that must be missing; `verify` checks every record. */
+/**
+ * Assesses the current state of a log. It reports only records that must be missing; `verify` checks every
+ * record.
+ */
 export function assessLog(log: RebuiltLog, context: LogContext): AssessedLog {
   const toName = (id: string) => nodeName(context.nodes, toNodeId(id));
   const { version, chainFrom, backup, withoutMetaStore: problems } = context;

@@ -17,7 +17,10 @@ import type { AssessedServer } from '../result.ts';
 
 export interface NodeInfo {
   readonly logServers: readonly AssessedServer[];
-  /** Configured addresses that no node of the cluster uses any more. `movedTo` is absent if the node was removed. */
+  /**
+   * Configured addresses that no node of the cluster uses any more. `movedTo` is absent if the node was
+   * removed.
+   */
   readonly outdatedAddresses: readonly {
     readonly name: string;
     readonly address: string;
@@ -26,7 +29,10 @@ export interface NodeInfo {
   readonly moved: readonly MovedNode[];
   /** For each node whose directory could be read: whether it holds the log-store of that node's id. */
   readonly hasLogStore: ReadonlyMap<string, boolean>;
-  /** Nodes that belong to another cluster, and whose `node-name` differs from the one configured for their address. */
+  /**
+   * Nodes that belong to another cluster, and whose `node-name` differs from the one configured for their
+   * address.
+   */
   readonly renamed: readonly { readonly name: string; readonly newName: string; readonly dataDir?: string }[];
   /** Nodes that should be members of the built-in metadata store, and are not. */
   readonly outsideStore: readonly string[];

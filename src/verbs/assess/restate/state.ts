@@ -23,7 +23,8 @@ export interface RestateState
   /** The newest version of the services that a partition works with. */
   readonly appliedSchema: number;
   /**
-   * True if the settings block new segments for all logs, because a restore point is being created or was interrupted.
+   * True if the settings block new segments for all logs, because a restore point is being created or was
+   * interrupted.
    */
   readonly isWithheld: boolean;
   /** The number of copies of new records, and of records that were written before nodes were given up. */

@@ -58,17 +58,20 @@ export const rebuildKind: PlanKind<RebuildPlan> = {
 };
 
 /**
- * Concurrent logs share their requests to the LogServers and the MetaStore, so this number sets the size of the batches.
- * It also bounds how many logs are sealed without a register if the MetaStore fails during the run.
+ * Concurrent logs share their requests to the LogServers and the MetaStore, so this number sets the size of
+ * the batches. It also bounds how many logs are sealed without a register if the MetaStore fails during the
+ * run.
  */
 const AT_A_TIME = 350;
-/** The limit on concurrent requests to the repository. Unlike requests to the servers, they cannot be batched. */
+/**
+ * The limit on concurrent requests to the repository. Unlike requests to the servers, they cannot be batched.
+ */
 const REPOSITORY_REQUESTS = 32;
 
 /**
- * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down, the recovery
- * would take a healthy log down. Each existing register is tested, because it may be damaged or full. One test is
- * enough for all missing registers; it uses the longest chain.
+ * Checks that the registers are writable before anything is sealed. Otherwise, if the MetaStore were down,
+ * the recovery would take a healthy log down. Each existing register is tested, because it may be damaged or
+ * full. One test is enough for all missing registers; it uses the longest chain.
  */
 export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Promise<void> {
   const written = logs.filter(({ decision }) => decision === 'install');
@@ -81,7 +84,8 @@ export async function proveRegisters({ logs }: RebuildPlan, into: MetaStore): Pr
 
 async function proveRegister(into: MetaStore, { logId, registerBefore, chain }: LogPlan): Promise<void> {
   await into.proveWritable(logId, chain).catch((error: unknown) => {
-    // `corrupt` is reported only after the register has accepted a write, so a damaged register is still writable.
+    // `corrupt` is reported only after the register has accepted a write, so a damaged register is still
+    // writable.
     if (registerBefore !== null || !isPortError(error, 'corrupt')) throw error;
   });
 }
@@ -89,15 +93,15 @@ async function proveRegister(into: MetaStore, { logId, registerBefore, chain }: 
 /**
  * Applies a reviewed plan (protocol §5). The order matters:
  *
- *   - The plan is checked first. If another operator got there first, this run raises no generation that would lock out
- *     that operator's register.
+ *   - The plan is checked first. If another operator got there first, this run raises no generation that
+ *     would lock out that operator's register.
  *   - The generation is claimed in the repository, so that two recoveries that share it never raise the same
  *     generation.
- *   - After the fence, only this recovery can change control state, so planning again detects any change since the
- *     review.
+ *   - After the fence, only this recovery can change control state, so planning again detects any change
+ *     since the review.
  *
- * A killed run is resumed from its journal. A new run finds the earlier run's work as evidence, and reaches the same
- * result.
+ * A killed run is resumed from its journal. A new run finds the earlier run's work as evidence, and reaches
+ * the same result.
  */
 export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, readonly LogResult[]> {
   const fenced = new StepResult<RebuildPlan>(planSchema);
@@ -120,7 +124,9 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
       },
       {
         name: 'fence',
-        describe: `Lock out the old MetaStore on ${answering.join(', ')} (generation ${plan.generation.number}). Appends continue.`,
+        describe:
+          `Lock out the old MetaStore on ${answering.join(', ')} (generation ${plan.generation.number}). ` +
+          'Appends continue.',
         run: (input) => raiseFence(input.cluster, input.plan),
       },
       fenced.from({
@@ -131,11 +137,13 @@ export function rebuildSteps(plan: Draft<RebuildPlan>): Procedure<ApplyInput, re
       {
         inner: [...reviewed.values()].flatMap((log) => logSteps(log).steps),
         run: async (input) => {
-          // A log that was left out stays out even if its servers have returned, because nobody has reviewed a plan for it.
+          // A log that was left out stays out even if its servers have returned, because nobody has reviewed
+          // a plan for it.
           const logs = fenced.value.logs.filter(
             ({ logId, decision }) => decision === 'install' && reviewed.has(logId),
           );
-          // After the fence every register looks outdated, so only the reviewed plan knows which ones were correct.
+          // After the fence every register looks outdated, so only the reviewed plan knows which ones were
+          // correct.
           const marked = logs.map((log) =>
             reviewed.get(log.logId)?.renewed ? { ...log, renewed: true as const } : log,
           );
@@ -158,7 +166,8 @@ function inStep(input: ApplyInput): ApplyInput {
   const snapshots = cluster.snapshots?.through((repository) =>
     answerTogether(limitRequests(repository, REPOSITORY_REQUESTS), ['get', 'putIfAbsent'], cluster.clock),
   );
-  // Chains are cached only if they are written to the cluster's own MetaStore, so the two must stay the same object.
+  // Chains are cached only if they are written to the cluster's own MetaStore, so the two must stay the same
+  // object.
   const metaStore = input.into === cluster.metaStore ? into : cluster.metaStore;
   return { ...input, into, cluster: { ...cluster, metaStore, ...(snapshots && { snapshots }) } };
 }
@@ -168,7 +177,10 @@ export async function applyRebuild(input: ApplyInput): Promise<readonly LogResul
   return await runProcedure(rebuildSteps(input.plan), input);
 }
 
-/** Throws, without changing anything, if the plan refuses any log. A log that is left out does not block the others. */
+/**
+ * Throws, without changing anything, if the plan refuses any log. A log that is left out does not block the
+ * others.
+ */
 export function refuseUnlessApplicable(plan: RebuildPlan): void {
   const refused = plan.logs.filter((log) => log.decision === 'refuse');
   const [first] = refused;
@@ -205,8 +217,8 @@ function contradiction(log: LogPlan): DrError {
 
 async function assertPlanHolds(input: ApplyInput): Promise<void> {
   const { plan } = input;
-  // Also plan the registers that have become correct in the meantime, because they no longer hold the values on which
-  // the plan was based.
+  // Also plan the registers that have become correct in the meantime, because they no longer hold the values
+  // on which the plan was based.
   const again = await planAgain(input, { renew: true });
   if (fingerprintOf(again, plan) !== fingerprintOf(plan)) throw outOfDate(plan, again, NOTHING_CHANGED);
   const givenUp = plan.logs.filter((log) => log.decision === 'install' && log.lastSegment === 'unsealable');
@@ -234,7 +246,9 @@ async function planAgain(
 
 function outOfDate(plan: RebuildPlan, again: RebuildPlan, effect: Effect): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `The cluster has changed since plan ${plan.planId.slice(0, 12)} was made: ${whatChanged(plan, again)}.`,
+    message:
+      `The cluster has changed since plan ${plan.planId.slice(0, 12)} was made: ` +
+      `${whatChanged(plan, again)}.`,
     effect,
     context: { planId: plan.planId },
   });
@@ -261,22 +275,25 @@ function whatChanged(before: RebuildPlan, after: RebuildPlan): string {
 }
 
 /**
- * Idempotent. Without a repository there is nowhere to record the claim, but the pair of number and recovery id still
- * orders any two recoveries.
+ * Idempotent. Without a repository there is nowhere to record the claim, but the pair of number and recovery
+ * id still orders any two recoveries.
  */
 async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPlan): Promise<void> {
   if (cluster.snapshots === undefined) return;
   const claim = await cluster.snapshots.claimGeneration(generation).catch((error: unknown) => {
-    // The next rebuild would treat a repository without this generation's claim as an old copy, and could not use it to
-    // prove the logs that are left out now.
+    // The next rebuild would treat a repository without this generation's claim as an old copy, and could not
+    // use it to prove the logs that are left out now.
     const left = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
     if (left.length > 0)
       throw refusal('E_REPOSITORY_UNAVAILABLE', {
-        message: `Could not claim generation ${describeGeneration(generation)} in the repository (${messageOf(error)}), which may be needed later to prove ${logsText(left)}.`,
+        message:
+          `Could not claim generation ${describeGeneration(generation)} in the repository ` +
+          `(${messageOf(error)}), which may be needed later to prove ${logsText(left)}.`,
         cause: error,
       });
     cluster.reporter.warn(
-      `Could not claim generation ${describeGeneration(generation)} in the repository (${String(error)}). Fencing the servers does not depend on the claim.`,
+      `Could not claim generation ${describeGeneration(generation)} in the repository ` +
+        `(${String(error)}). Fencing the servers does not depend on the claim.`,
     );
     return { outcome: 'claimed' } as const;
   });
@@ -287,9 +304,9 @@ async function claimGeneration(cluster: Cluster, { generation, logs }: RebuildPl
 }
 
 /**
- * Calls `adopt` on every server that answered during planning, and requires all of them to accept. A server that
- * refuses is held by another recovery, and one that has become unreachable could still be used by the old control
- * plane.
+ * Calls `adopt` on every server that answered during planning, and requires all of them to accept. A server
+ * that refuses is held by another recovery, and one that has become unreachable could still be used by the
+ * old control plane.
  */
 export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<void> {
   const wanted = plan.servers.filter((server) => server.state === 'answered').map((server) => server.id);
@@ -297,13 +314,17 @@ export async function raiseFence(cluster: Cluster, plan: RebuildPlan): Promise<v
   const refused = replies.filter((reply) => reply.kind === 'no' && reply.refusal.code === 'staleGeneration');
   if (refused.length > 0) {
     throw new DrError('E_STALE_GENERATION', {
-      message: `${describeReplies(refused)}: another recovery has taken over the cluster. Servers that accepted generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
+      message:
+        `${describeReplies(refused)}: another recovery has taken over the cluster. Servers that accepted ` +
+        `generation ${describeGeneration(plan.generation)} keep it; no log and no register was changed.`,
     });
   }
   const missing = replies.filter((reply) => reply.kind !== 'yes');
   if (missing.length > 0) {
     throw new DrError('E_UNREACHABLE', {
-      message: `${describeReplies(missing)}: the plan depends on these servers, but they were not fenced. No log and no register was changed; appends continue.`,
+      message:
+        `${describeReplies(missing)}: the plan depends on these servers, but they were not fenced. ` +
+        'No log and no register was changed; appends continue.',
       hint: 'Plan again without them, or bring them back and resume.',
     });
   }
@@ -314,13 +335,16 @@ async function planBehindFence(input: ApplyInput): Promise<RebuildPlan> {
   const stood = greatestGeneration(plan.servers.flatMap(({ generation }) => generation ?? []));
   const again = await planAgain(input, { generation: plan.generation, ...(stood && { stood }) });
   if (fingerprintOf(again, plan) === fingerprintOf(plan)) return again;
-  const effect = `The servers are now at generation ${describeGeneration(plan.generation)}; no log and no register was changed, and appends continue. A register of an earlier generation cannot be changed until it is rebuilt.`;
+  const effect =
+    `The servers are now at generation ${describeGeneration(plan.generation)}; ` +
+    'no log and no register was changed, and appends continue. ' +
+    'A register of an earlier generation cannot be changed until it is rebuilt.';
   throw outOfDate(plan, again, effect);
 }
 
 /**
- * Restores each log separately, so that one failure does not leave the other logs without a register. Throws if no log
- * could be rebuilt.
+ * Restores each log separately, so that one failure does not leave the other logs without a register. Throws
+ * if no log could be rebuilt.
  */
 async function restoreEach(
   input: ApplyInput,
@@ -354,8 +378,8 @@ async function restoreEach(
 }
 
 /**
- * Throws if the MetaStore is down or another recovery has raised its fence, because each further log would be sealed
- * and then get no register.
+ * Throws if the MetaStore is down or another recovery has raised its fence, because each further log would be
+ * sealed and then get no register.
  */
 async function assertCanContinue({ into }: ApplyInput, log: LogPlan, error: unknown): Promise<void> {
   const isOfLog = isPortError(error) || (error instanceof DrError && !OVERTAKEN.has(error.code));

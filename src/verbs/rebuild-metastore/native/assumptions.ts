@@ -42,8 +42,8 @@ export function assumptions(
 }
 
 /**
- * Every proof assumes that the register was never rolled back. If it was, only the servers on the other side of the
- * fork can reveal that.
+ * Every proof assumes that the register was never rolled back. If it was, only the servers on the other side
+ * of the fork can reveal that.
  */
 function noUnseenFork(logs: readonly AssumingLog[]): string[] {
   const unforked = logs.filter(({ plan }) => plan.sides.length === 0);
@@ -51,13 +51,15 @@ function noUnseenFork(logs: readonly AssumingLog[]): string[] {
   const none = unforked.length < logs.length ? 'No other log' : 'No log';
   return listOf(
     places !== '' &&
-      `${none} was continued from a restored older register or from a second MetaStore. The other side of such a fork could be on ${places}.`,
+      `${none} was continued from a restored older register or from a second MetaStore. ` +
+        `The other side of such a fork could be on ${places}.`,
   );
 }
 
 /**
- * An operator can end a loglet without a seal quorum, or without a proof that it is the last one. If the servers that
- * were given up return, and those that continued the log are gone, the loglet looks as if it had never ended.
+ * An operator can end a loglet without a seal quorum, or without a proof that it is the last one. If the
+ * servers that were given up return, and those that continued the log are gone, the loglet looks as if it had
+ * never ended.
  */
 function noUnseenConsent(logs: readonly AssumingLog[]): string[] {
   const places = describeBlindSpots(logs.filter(({ blindSpots }) => blindSpots.canHost));
@@ -80,8 +82,8 @@ function describeBlindSpots(logs: readonly AssumingLog[]): string {
 }
 
 /**
- * Anyone with write access to an unsigned repository can forge a snapshot. In a signed repository, the snapshots of a
- * client without a trusted key are ignored.
+ * Anyone with write access to an unsigned repository can forge a snapshot. In a signed repository, the
+ * snapshots of a client without a trusted key are ignored.
  */
 function repositoryIsOurs({ chains, repository, rejected }: Observation): string[] {
   const isUsed = chains.some(({ source }) => source === 'snapshot');
@@ -89,7 +91,8 @@ function repositoryIsOurs({ chains, repository, rejected }: Observation): string
   return listOf(
     ...unsignedAssumption({ isSigned: !isUsed || repository?.isSigned === true }),
     first !== undefined &&
-      `Objects that no trusted key has signed were not written by a client of this cluster. \`vlog-dr keys list\` shows them; the first is ${first.name}.`,
+      'Objects that no trusted key has signed were not written by a client of this cluster. ' +
+        `\`vlog-dr keys list\` shows them; the first is ${first.name}.`,
   );
 }
 
@@ -97,8 +100,8 @@ function repositoryIsOurs({ chains, repository, rejected }: Observation): string
 const LOGS_NAMED = 5;
 
 /**
- * No probe can show that nothing was deleted from a repository, so the plan names the newest snapshots for the operator
- * to check.
+ * No probe can show that nothing was deleted from a repository, so the plan names the newest snapshots for
+ * the operator to check.
  */
 function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation): string[] {
   if (logs.length === 0) return [];
@@ -110,7 +113,9 @@ function repositoryIsCurrent(logs: readonly LogPlan[], { chains }: Observation):
   });
   const more = logs.length > LOGS_NAMED ? `; and ${logs.length - LOGS_NAMED} more logs` : '';
   return [
-    `The repository is the one that was in use until the failure. It was never restored from an older copy, and nothing was deleted from it. Its newest snapshot ${named.join('; ')}${more}. If a log was reconfigured after that, do not apply this plan.`,
+    'The repository is the one that was in use until the failure. It was never restored from ' +
+      `an older copy, and nothing was deleted from it. Its newest snapshot ${named.join('; ')}` +
+      `${more}. If a log was reconfigured after that, do not apply this plan.`,
   ];
 }
 
@@ -119,19 +124,20 @@ function formatMinute(milliseconds: number): string {
 }
 
 /**
- * Reports that the repository is not used to prove the end of a log, because other evidence shows that it is out of
- * date.
+ * Reports that the repository is not used to prove the end of a log, because other evidence shows that it is
+ * out of date.
  */
 export function staleRepository({ logId, end }: Reconstruction): string[] {
   if (end?.staleRepository === undefined) return [];
   return [
-    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. It may be a restored older copy.`,
+    `the repository, to prove where log ${logId} ends: ${end.staleRepository}. ` +
+      'It may be a restored older copy.',
   ];
 }
 
 /**
- * Reports the positions that no reachable server holds, and that count as trimmed only because a copy of the chain says
- * so.
+ * Reports the positions that no reachable server holds, and that count as trimmed only because a copy of the
+ * chain says so.
  */
 export function trustedTrim({ logId, segments, trim }: Reconstruction): string[] {
   const { confirmed, trimPoint, claimedBy } = trim;
@@ -139,13 +145,14 @@ export function trustedTrim({ logId, segments, trim }: Reconstruction): string[]
   const trimmed = joined([...below, ...segments.flatMap((segment) => segment.trimmed)]);
   if (claimedBy === undefined || trimmed.length === 0) return [];
   return [
-    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, not lost. The only evidence for that is ${claimedBy}, and no reachable server has them.`,
+    `Positions ${ranges(trimmed)} of log ${logId} were trimmed, not lost. ` +
+      `The only evidence for that is ${claimedBy}, and no reachable server has them.`,
   ];
 }
 
 /**
- * A copy counts as intact until one of its checksums fails. The plan states this assumption unless every copy was read
- * for it.
+ * A copy counts as intact until one of its checksums fails. The plan states this assumption unless every copy
+ * was read for it.
  */
 function unread({ servers }: Observation): string[] {
   let [copies, left] = [0, 0];
@@ -157,6 +164,7 @@ function unread({ servers }: Observation): string[] {
     }
   return listOf(
     left > 0 &&
-      `Stored entries are intact unless a server has reported damage: ${left} of ${copies} copies were not read for this plan. Use \`--check-entries\` to read them.`,
+      'Stored entries are intact unless a server has reported damage: ' +
+        `${left} of ${copies} copies were not read for this plan. Use \`--check-entries\` to read them.`,
   );
 }

@@ -30,8 +30,9 @@ export function consentNeeded(rebuilt: Reconstruction, observation: Observation)
 }
 
 /**
- * Returns the servers that the fence will not reach: unreachable ones, and stopped ones whose data directory was read.
- * A server whose stores are all retired is excluded, because it accepts no loglet from any control plane.
+ * Returns the servers that the fence will not reach: unreachable ones, and stopped ones whose data directory
+ * was read. A server whose stores are all retired is excluded, because it accepts no loglet from any control
+ * plane.
  */
 const unfencedIn = once((observation: Observation): readonly ObservedServer[] => {
   const retired = storesRetired(observation);
@@ -43,8 +44,8 @@ const unfencedIn = once((observation: Observation): readonly ObservedServer[] =>
 });
 
 /**
- * If the unfenced servers can host a successor and there is no repository fence, the old MetaStore could still extend
- * the old chain on them.
+ * If the unfenced servers can host a successor and there is no repository fence, the old MetaStore could
+ * still extend the old chain on them.
  */
 function oldControlPlaneCouldExtend(
   end: EndOfChain,
@@ -53,8 +54,8 @@ function oldControlPlaneCouldExtend(
   const { proof, tip, dropped } = end;
   if (proof.kind === 'unsealed on a commit quorum' || proof.kind === 'repository fence') return false;
   if (proof.kind === 'none' && (proof.undecided.length > 0 || proof.beyond.length > 0)) return true;
-  // The old register may end in a loglet that we drop. The old control plane would extend that loglet under its own
-  // rules.
+  // The old register may end in a loglet that we drop. The old control plane would extend that loglet under
+  // its own rules.
   return [tip, ...dropped].some((info) => {
     const rules = successorTerms(info, chains)?.nextRules;
     return rules === undefined ? unfenced.length > 0 : canHostSuccessor(rules, unfenced);
@@ -92,7 +93,8 @@ export function describeServer({ serverId: id, answer }: ObservedServer): Rebuil
 
 /** Describes each segment for the plan, with its evidence as text. */
 export function describeSegments(segments: readonly SegmentVerdict[]): LogPlan['segments'] {
-  // Most segments of a log have the same responders and evidence lines, so each distinct value is stored only once.
+  // Most segments of a log have the same responders and evidence lines, so each distinct value is stored only
+  // once.
   const lines = new Map<string, string>();
   const responders = new Map<string, readonly ServerId[]>();
   return segments.map((segment) => ({

@@ -18,8 +18,8 @@ import { consentNeeded, describeSegments, describeServer, distinctSets } from '.
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /**
- * The amount by which the rebuilt version exceeds the highest version seen, so that no cached chain anywhere has a
- * higher one.
+ * The amount by which the rebuilt version exceeds the highest version seen, so that no cached chain anywhere
+ * has a higher one.
  */
 const VERSION_LIFT = 1_000;
 
@@ -33,7 +33,10 @@ export interface PlanInput {
   readonly generation?: Generation;
   /** The highest generation that any server had before the fence. Used only if `generation` is set. */
   readonly stood?: Generation;
-  /** Give every register the new generation, even a correct one, because the MetaStore that held it may come back. */
+  /**
+   * Give every register the new generation, even a correct one, because the MetaStore that held it may come
+   * back.
+   */
   readonly renew?: boolean;
   /** Continue each log in a new loglet, even if the last one accepts appends. */
   readonly reconfigure?: boolean;
@@ -41,7 +44,10 @@ export interface PlanInput {
   readonly setAsideDir?: string;
 }
 
-/** Plans the rebuild of a cluster's registers (protocol §5). Pure: the same evidence gives a byte-identical plan. */
+/**
+ * Plans the rebuild of a cluster's registers (protocol §5). Pure: the same evidence gives a byte-identical
+ * plan.
+ */
 export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   const { observation, consent } = input;
   const generation = input.generation ?? nextGeneration(observation, input.recoveryId);
@@ -131,8 +137,8 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
     return {
       plan: isRight && plan.decision === 'install' ? { ...plan, renewed: true } : plan,
       isOpen: input.renew === true || !isRight,
-      // A log that has a register cannot be left out, because the fence would block every later change to that
-      // register.
+      // A log that has a register cannot be left out, because the fence would block every later change to
+      // that register.
       canWait:
         plan.decision === 'refuse' &&
         plan.registerBefore === null &&
@@ -171,8 +177,8 @@ function nothingToDo({ chain: _, renewed: __, ...plan }: LogPlan): LogPlan {
 }
 
 /**
- * Returns the highest generation that existed before the fence. A recovery takes the number after the highest that it
- * saw, so the number before its own is a lower bound.
+ * Returns the highest generation that existed before the fence. A recovery takes the number after the highest
+ * that it saw, so the number before its own is a lower bound.
  */
 function stoodBefore({ generation, stood }: PlanInput): Generation | undefined {
   if (generation === undefined) return undefined;
@@ -222,18 +228,19 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
 }
 
 /**
- * An interrupted creation leaves a loglet that was never used, and a log whose servers all lost their disks may leave
- * only a trim point. In both cases there is nothing to rebuild, and the other logs do not wait. If an unreachable
- * server later returns with more evidence, the log can be rebuilt then.
+ * An interrupted creation leaves a loglet that was never used, and a log whose servers all lost their disks
+ * may leave only a trim point. In both cases there is nothing to rebuild, and the other logs do not wait. If
+ * an unreachable server later returns with more evidence, the log can be rebuilt then.
  */
 function hasLoglets({ segments }: Reconstruction): boolean {
   return segments.length > 0;
 }
 
 /**
- * A log whose required repository is gone can no longer activate a successor. The requirement may be relaxed only if
- * the operator states that this repository will never be used as evidence again. Otherwise, a later recovery that found
- * the repository but none of this recovery's servers would mistake its newest snapshot for the end of the chain.
+ * A log whose required repository is gone can no longer activate a successor. The requirement may be relaxed
+ * only if the operator states that this repository will never be used as evidence again. Otherwise, a later
+ * recovery that found the repository but none of this recovery's servers would mistake its newest snapshot
+ * for the end of the chain.
  */
 function snapshotRule(
   chain: NonNullable<Reconstruction['chain']>,
@@ -248,7 +255,9 @@ function snapshotRule(
       : `another one, ${repository.repositoryId}, is at the configured address`;
   const required = `Snapshots are required in repository ${missing}, and ${found}`;
   if (consent.repositoryDestroyed !== true) {
-    const change = `${required}: the log cannot be reconfigured, so it may stop accepting appends if a server fails. Bring that repository back, or confirm with --repository-destroyed that it is permanently lost.`;
+    const change =
+      `${required}: the log cannot be reconfigured, so it may stop accepting appends if a server fails. ` +
+      'Bring that repository back, or confirm with --repository-destroyed that it is permanently lost.';
     return { chain, missing, changes: [change] };
   }
   const segments = chain.segments.map(({ snapshotRequired: _, ...segment }) => segment);
@@ -260,14 +269,15 @@ function snapshotRule(
     chain: { ...chain, segments, snapshots },
     missing,
     changes: [
-      `${required}: snapshots become best-effort. Afterwards, run \`vlog-dr backup\` and \`vlog-dr reconfigure ${chain.logId}\` to bind the log to the configured repository.`,
+      `${required}: snapshots become best-effort. Afterwards, run \`vlog-dr backup\` and ` +
+        `\`vlog-dr reconfigure ${chain.logId}\` to bind the log to the configured repository.`,
     ],
   };
 }
 
 /**
- * A register is correct if no available evidence is newer, it holds the rebuilt segments at the highest version seen,
- * its last loglet accepts appends, and the loglets alone would show the same side of any fork.
+ * A register is correct if no available evidence is newer, it holds the rebuilt segments at the highest
+ * version seen, its last loglet accepts appends, and the loglets alone would show the same side of any fork.
  */
 function registerIsRight(rebuilt: Reconstruction, observation: Observation): boolean {
   const before = registerOf(observation, rebuilt.logId);
@@ -285,7 +295,10 @@ function registerIsRight(rebuilt: Reconstruction, observation: Observation): boo
   );
 }
 
-/** Describes the sides of a fork. The file name contains the recovery id, so it cannot collide with another file. */
+/**
+ * Describes the sides of a fork. The file name contains the recovery id, so it cannot collide with another
+ * file.
+ */
 function describeFork(
   { logId, branching, end, isForkedOnServers, chain }: Reconstruction,
   { recoveryId }: Generation,
@@ -320,9 +333,9 @@ function named(info: LogletInfo) {
 }
 
 /**
- * Hashes the plan's evidence and decisions, excluding anything that may change while a log accepts appends. A register
- * that was correct in the `reviewed` plan may have any later value by now, because logs are trimmed and reconfigured
- * all the time.
+ * Hashes the plan's evidence and decisions, excluding anything that may change while a log accepts appends. A
+ * register that was correct in the `reviewed` plan may have any later value by now, because logs are trimmed
+ * and reconfigured all the time.
  */
 export function fingerprintOf(plan: RebuildPlan, reviewed = plan): string {
   const renewed = new Set(reviewed.logs.flatMap((log) => (log.renewed ? log.logId : [])));

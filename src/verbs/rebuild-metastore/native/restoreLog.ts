@@ -46,10 +46,10 @@ import {
 /**
  * The steps for one log, which run after the fence. Each step checks again the facts that it relies on:
  *
- *   - The last loglet and the orphans are sealed first, so that the plan's conclusions about them hold before they are
- *     used.
- *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is never
- *     overwritten.
+ *   - The last loglet and the orphans are sealed first, so that the plan's conclusions about them hold before
+ *     they are used.
+ *   - The chain is installed by compare-and-set over exactly the planned value, so a concurrent write is
+ *     never overwritten.
  *   - The snapshot is written before the activation that it guards.
  */
 export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyInput, RestoredLog> {
@@ -70,20 +70,26 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
         name: 'seal',
         describe:
           last.responders.length > 0
-            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, and copy any missing entries up to its tail to those servers.`
+            ? `Seal ${last.logletId} on ${last.responders.join(', ')}, ` +
+              'and copy any missing entries up to its tail to those servers.'
             : `End loglet ${last.logletId}, of which no reachable server has any data.`,
         run: (input) => sealTip(input, log),
       },
     log.setAsideIn !== undefined &&
       otherSide.from({
         name: 'seal the other side',
-        describe: `Seal ${otherLoglets.join(', ')}: the other side takes no more appends. What it took meanwhile is added to the file. Nothing of it is deleted.`,
+        describe:
+          `Seal ${otherLoglets.join(', ')}: the other side takes no more appends. ` +
+          'What it took meanwhile is added to the file. Nothing of it is deleted.',
         run: (input) => sealOtherSide(input, log, written),
       }),
-    // A log with a correct register can still be reconfigured until the fence is raised, which can leave new orphans.
+    // A log with a correct register can still be reconfigured until the fence is raised, which can leave new
+    // orphans.
     (orphans.length > 0 || log.renewed) && {
       name: 'set aside',
-      describe: `Seal ${orphans.join(', ') || 'any loglet that is'}${orphans.length > 0 ? ',' : ''} not part of the chain.`,
+      describe:
+        `Seal ${orphans.join(', ') || 'any loglet that is'}` +
+        `${orphans.length > 0 ? ',' : ''} not part of the chain.`,
       ...(orphans.length === 0 && { isNeeded: () => false }),
       run: (input) => setAside(input, log),
     },
@@ -135,18 +141,25 @@ export function logSteps(log: LogPlan, written?: WrittenFile): Procedure<ApplyIn
   };
 }
 
-/** Fences the repository and reads the newest snapshot again. Its last loglet must be the one that the plan expects. */
+/**
+ * Fences the repository and reads the newest snapshot again. Its last loglet must be the one that the plan
+ * expects.
+ */
 async function fenceRepository({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
   if (cluster.snapshots === undefined)
     throw new DrError('E_REPOSITORY_UNAVAILABLE', {
-      message: `The proof for log ${log.logId} depends on the repository, but none is configured. Its register was not changed.`,
+      message:
+        `The proof for log ${log.logId} depends on the repository, but none is configured. ` +
+        'Its register was not changed.',
     });
   const servers = plan.servers.flatMap(({ generation }) => generation ?? []);
   const { newest } = await cluster.snapshots.fence(log.logId, plan.generation, servers);
   const listed = newest && 'document' in newest ? newest.document.chain : undefined;
   if (listed !== undefined && lastSegment(listed).logletId === log.segments.at(-1)?.logletId) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `The repository received a new snapshot of log ${log.logId} before it was fenced. The repository is now fenced; the log's register was not changed.`,
+    message:
+      `The repository received a new snapshot of log ${log.logId} before it was fenced. ` +
+      "The repository is now fenced; the log's register was not changed.",
   });
 }
 
@@ -169,7 +182,8 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
     );
     const outcome = reply?.outcome ?? 'unknown';
     if (outcome === 'installed') return chain;
-    // The register may hold our own write, if the reply was lost or an earlier run was killed right after writing.
+    // The register may hold our own write, if the reply was lost or an earlier run was killed right after
+    // writing.
     current = await into.get(log.logId);
     if (current !== undefined && chainDigest(current) === chainDigest(chain)) return chain;
     // A write with an unknown outcome may not have reached the register yet. Retry as long as the register is
@@ -178,14 +192,18 @@ async function install({ into }: ApplyInput, log: LogPlan): Promise<Chain> {
     if (current === undefined || log.renewed !== true || !isTrimOf(planned, current)) break;
     // An earlier run wrote this value and was killed right afterwards.
     if (sameGeneration(current.generation, planned.generation)) return current;
-    // Only a trim can change the register after the fence, because a trim writes the register first. The fenced servers
-    // refuse its remaining steps.
+    // Only a trim can change the register after the fence, because a trim writes the register first. The
+    // fenced servers refuse its remaining steps.
     const version = planned.version + current.version - (log.registerBefore?.version ?? 0);
     chain = { ...current, generation: planned.generation, version, generationStart: version, frozen: true };
     expected = identityOf(current);
   }
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The register of log ${log.logId} holds ${current === undefined ? 'nothing' : `version ${current.version}`}, which differs from the value that the plan was based on. It was not changed. The servers are fenced, and the last loglet is sealed if the plan included that step.`,
+    message:
+      `The register of log ${log.logId} holds ` +
+      `${current === undefined ? 'nothing' : `version ${current.version}`}, ` +
+      'which differs from the value that the plan was based on. It was not changed. ' +
+      'The servers are fenced, and the last loglet is sealed if the plan included that step.',
     context: { logId: log.logId },
   });
 }
@@ -219,8 +237,8 @@ export interface ApplyInput extends Applying<RebuildPlan> {
 }
 
 /**
- * Seals the last loglet on every reachable server, infers its tail from the sealed copies, and repairs those copies up
- * to the tail.
+ * Seals the last loglet on every reachable server, infers its tail from the sealed copies, and repairs those
+ * copies up to the tail.
  */
 async function sealTip(
   { cluster, plan }: ApplyInput,
@@ -239,22 +257,26 @@ async function sealTip(
   const inferred = inferTail(segment, answers);
   if (inferred.kind === 'unsealable')
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `Log ${log.logId} was sealable when the plan was made, but too few servers answered now (${sealedOn.join(', ') || 'none'}). It is sealed on those servers; its register was not changed.`,
+      message:
+        `Log ${log.logId} was sealable when the plan was made, but too few servers answered now ` +
+        `(${sealedOn.join(', ') || 'none'}). It is sealed on those servers; its register was not changed.`,
       hint: 'Bring the other servers back and resume, or plan again.',
     });
   if (inferred.contradiction !== undefined)
     throw new DrError('E_CONTRADICTION', {
-      message: `${contradictionText(inferred.contradiction, `log ${log.logId}`)} The last loglet is sealed; its register was not changed.`,
+      message:
+        `${contradictionText(inferred.contradiction, `log ${log.logId}`)} The last loglet is sealed; ` +
+        'its register was not changed.',
     });
   await stores.repair(plan.generation, copies, inferred.tail);
   return { tail: inferred.tail, sealedOn };
 }
 
 /**
- * Seals the loglets that are not part of the chain, and enforces the plan's conclusions about them. Before a register
- * leaves out a loglet classed as never activated, the loglet must prove to be unactivated and empty, and be sealed on a
- * seal quorum. Otherwise a recovery that overtakes this one could activate it, and the chain that this recovery then
- * wrote would hide its acknowledged entries.
+ * Seals the loglets that are not part of the chain, and enforces the plan's conclusions about them. Before a
+ * register leaves out a loglet classed as never activated, the loglet must prove to be unactivated and empty,
+ * and be sealed on a seal quorum. Otherwise a recovery that overtakes this one could activate it, and the
+ * chain that this recovery then wrote would hide its acknowledged entries.
  */
 async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<void> {
   for (const orphan of log.orphans) {
@@ -264,11 +286,15 @@ async function setAside({ cluster, plan }: ApplyInput, log: LogPlan): Promise<vo
     const alive = replies.find((reply) => reply.kind === 'yes' && tookAppends(reply.value));
     if (alive !== undefined)
       throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `The plan assumed that loglet ${orphan.logletId} was never activated, but it is active on ${alive.serverId}. It is now sealed there; the register was not changed.`,
+        message:
+          `The plan assumed that loglet ${orphan.logletId} was never activated, ` +
+          `but it is active on ${alive.serverId}. It is now sealed there; the register was not changed.`,
       });
     if (!isSetAside(replies))
       throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `Loglet ${orphan.logletId} is to be left out, but could not be sealed on enough servers: ${describeReplies(replies)}. It is sealed on the other servers; the register was not changed.`,
+        message:
+          `Loglet ${orphan.logletId} is to be left out, but could not be sealed on enough servers: ` +
+          `${describeReplies(replies)}. It is sealed on the other servers; the register was not changed.`,
         hint: 'Bring those servers back and resume, or plan again.',
       });
   }
@@ -297,12 +323,15 @@ function tookAppends(state: LogletState): boolean {
  *   2. Seal them after the fence, so that they accept no more appends.
  *   3. Write the file again if they have accepted entries in the meantime, before a register leaves them out.
  *
- * None of their data is deleted. The file name is unique to this plan, so a killed run can safely write the file again.
+ * None of their data is deleted. The file name is unique to this plan, so a killed run can safely write the
+ * file again.
  */
 export function otherSideStep(log: LogPlan, written: StepResult<WrittenFile>): Step<ApplyInput> {
   return written.from({
     name: encodeLogStep({ logId: log.logId, action: 'write the other side to a file' }),
-    describe: `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. If that fails, nothing is changed.`,
+    describe:
+      `Write the entries of the other side of log ${log.logId} to ${log.setAsideIn}. ` +
+      'If that fails, nothing is changed.',
     run: (input) => write(input, log, leftIn(log.sides)),
   });
 }
@@ -316,10 +345,12 @@ async function sealOtherSide(
   for (const { logletId, servers } of setAsideLoglets(log)) {
     const replies = await sealOn(cluster.logServers, servers, { generation: plan.generation, logletId });
     const complaints = describeReplies(replies);
-    // Unreachable servers may still accept appends from clients of the other side, until they return and are fenced.
+    // Unreachable servers may still accept appends from clients of the other side, until they return and are
+    // fenced.
     if (complaints !== '')
       cluster.reporter.warn(
-        `Loglet ${logletId}, on the other side of the fork of log ${log.logId}, is not sealed on all servers: ${complaints}. Run \`vlog-dr fence\` when they return.`,
+        `Loglet ${logletId}, on the other side of the fork of log ${log.logId}, ` +
+          `is not sealed on all servers: ${complaints}. Run \`vlog-dr fence\` when they return.`,
       );
   }
   const observation = await observe(input.cluster, input.extra, input.into);

@@ -40,7 +40,8 @@ const logPlanSchema = z.strictObject({
   /**
    *   - `install`: the chain is written to the register.
    *   - `nothing to do`: the register is correct.
-   *   - `nothing left`: no reachable server has an installed loglet of this log, and its register stays empty.
+   *   - `nothing left`: no reachable server has an installed loglet of this log, and its register stays
+   *     empty.
    *   - `refuse`: the log cannot be rebuilt; see `problems`.
    *   - `left out`: like `refuse`, but the other logs are rebuilt without it.
    */
@@ -70,11 +71,14 @@ const logPlanSchema = z.strictObject({
   /** Complete sentences that describe what this recovery changes besides restoring the register. */
   changes: z.array(z.string()),
   /**
-   * The id of the log's required repository, if it was not found. `--repository-destroyed` lets the log continue
-   * without it.
+   * The id of the log's required repository, if it was not found. `--repository-destroyed` lets the log
+   * continue without it.
    */
   repositoryMissing: z.uuid().exactOptional(),
-  /** Present if the chain does not fit into the MetaStore. It explains how to continue without giving up entries. */
+  /**
+   * Present if the chain does not fit into the MetaStore. It explains how to continue without giving up
+   * entries.
+   */
   tooLarge: z.string().exactOptional(),
   /** The flags that are required to apply the plan for this log. */
   needs: z.array(consentFlagSchema),
@@ -83,9 +87,10 @@ const logPlanSchema = z.strictObject({
       logletId: logletIdSchema,
       servers: z.array(serverIdSchema),
       /**
-       *   - `never activated`: the servers that answered form a seal quorum, and none of them has a sign of activation.
-       *   - `ruled out`: another loglet has its place in the chain, or the repository shows that it never accepted
-       *     entries.
+       *   - `never activated`: the servers that answered form a seal quorum, and none of them has a sign of
+       *     activation.
+       *   - `ruled out`: another loglet has its place in the chain, or the repository shows that it never
+       *     accepted entries.
        *   - `undecided`: it is left out only because the operator consented.
        */
       because: z.enum(['never activated', 'ruled out', 'undecided']),
@@ -95,15 +100,18 @@ const logPlanSchema = z.strictObject({
   /** The file to which the entries of the discarded sides are written, before anything is changed. */
   setAsideIn: z.string().exactOptional(),
   /**
-   * The last loglet accepts appends but still gets a successor, because the operator asked for one or because the
-   * loglets must record which side of a fork was kept.
+   * The last loglet accepts appends but still gets a successor, because the operator asked for one or because
+   * the loglets must record which side of a fork was kept.
    */
   extend: z.literal(true).exactOptional(),
-  /** Loglets that were once installed, and that a later recovery left out. Their entries are kept but not served. */
+  /**
+   * Loglets that were once installed, and that a later recovery left out. Their entries are kept but not
+   * served.
+   */
   abandoned: z.array(z.strictObject({ logletId: logletIdSchema, servers: z.array(serverIdSchema) })),
   /**
-   * The register is correct and only gets the new generation. Its value at apply time is overwritten, provided that it
-   * continues the planned value.
+   * The register is correct and only gets the new generation. Its value at apply time is overwritten,
+   * provided that it continues the planned value.
    */
   renewed: z.literal(true).exactOptional(),
   /** The register's value at planning time. It must hold exactly this value when the plan is applied. */

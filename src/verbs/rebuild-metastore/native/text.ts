@@ -31,7 +31,9 @@ type Segment = LogPlan['segments'][number];
 
 /** Formats a rebuild plan for the operator to review. */
 export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
-  const title = `Plan ${plan.planId.slice(0, 12)}: rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`;
+  const title =
+    `Plan ${plan.planId.slice(0, 12)}: ` +
+    `rebuild the MetaStore of ${plan.cluster.name} as generation ${describeGeneration(plan.generation)}`;
   return [title, ...rebuildLines(plan, isVerbose)].join('\n');
 }
 
@@ -142,8 +144,8 @@ function decisionText(log: LogPlan): string {
 }
 
 /**
- * For a long chain, shows only the first and last segments, and any others that are not sealed, complete and fully
- * replicated.
+ * For a long chain, shows only the first and last segments, and any others that are not sealed, complete and
+ * fully replicated.
  */
 function segmentsText(segments: readonly Segment[], isVerbose: boolean): string[] {
   return elideSegments(
@@ -177,12 +179,16 @@ const END_PROOFS: Readonly<Record<LogPlan['endProof'], string>> = {
   'unsealed on a commit quorum':
     'No newer segment exists: the last one still accepts appends on a commit quorum.',
   'repository fence':
-    'No newer segment exists: the repository lists none, and is fenced against any writer that could still add one.',
+    'No newer segment exists: the repository lists none, ' +
+    'and is fenced against any writer that could still add one.',
   'no host': 'No newer segment can exist: the unreachable servers are too few to hold one.',
   none: 'UNPROVEN: a newer segment may exist.',
 };
 
-/** Classifies the positions that no reachable server holds: lost, possibly held by unreachable servers, or unknown. */
+/**
+ * Classifies the positions that no reachable server holds: lost, possibly held by unreachable servers, or
+ * unknown.
+ */
 function lossesOf({ loss, segments }: LogPlan) {
   const mayReturn = ended(
     segments.flatMap(({ missing, wouldReturn }) => (wouldReturn.length > 0 ? missing : [])),
@@ -222,22 +228,29 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
   const forked = logs.find((log) => log.problems.some(({ kind }) => kind === 'fork'));
   const [side] = forked?.sides ?? [];
   if (forked !== undefined && side !== undefined) {
-    // A single command must choose the sides for all logs, so repeat the earlier choices. Otherwise it would ask for
-    // them again.
+    // A single command must choose the sides for all logs, so repeat the earlier choices. Otherwise it would
+    // ask for them again.
     const earlier = (consent.chosenSides ?? []).filter(({ logId }) => logId !== forked.logId);
     const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
       .map(({ logId, logletId }) => `${logId}=${logletId}`)
       .join(' --choose-side ');
-    return `find out which side is correct (\`vlog-dr playbook run split-brain\`), then keep it, for example with \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``;
+    return (
+      'find out which side is correct (`vlog-dr playbook run split-brain`), then keep it, ' +
+      `for example with \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``
+    );
   }
   if (logs.some((log) => log.verdict === 'contradiction'))
-    return 'do not change or wipe anything, and find out which side is correct: `vlog-dr playbook run split-brain`';
+    return (
+      'do not change or wipe anything, and find out which side is correct: ' +
+      '`vlog-dr playbook run split-brain`'
+    );
   if (refused.some(({ tooLarge }) => tooLarge !== undefined))
     return 'make room for the chain as described above, then plan again';
   const needs = consentArgs(refused.flatMap((log) => log.needs));
   return needs.length === 0
     ? 'bring back the servers listed above'
-    : `bring back the servers listed above, or accept the listed risks: \`${sameCommand(typed, ...needs, '--apply')}\``;
+    : 'bring back the servers listed above, or accept the listed risks: ' +
+        `\`${sameCommand(typed, ...needs, '--apply')}\``;
 }
 
 /** Formats the result of a rebuild. */
@@ -254,13 +267,16 @@ export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): 
   ].join('\n');
 }
 
-/** Formats the result for each log. A log that was not rebuilt is listed with the command that explains why. */
+/**
+ * Formats the result for each log. A log that was not rebuilt is listed with the command that explains why.
+ */
 export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]): string[] {
   const isShort = results.length > MOST_IN_FULL;
   const again = '`vlog-dr rebuild-metastore --from-loglets` shows what the log needs.';
   const restored = results.map((log) => {
     if ('failed' in log) return { logId: log.logId, text: `NOT FINISHED. ${log.failed.message} ${again}` };
-    // A log is read-only if too few servers are available for a new segment, or if its required repository is missing.
+    // A log is read-only if too few servers are available for a new segment, or if its required repository is
+    // missing.
     const state = log.writable
       ? 'accepts appends'
       : 'READ ONLY, because it has no new segment: `vlog-dr assess` shows what is missing';
@@ -281,15 +297,19 @@ export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
     ? logs.filter((log) => log.repositoryMissing !== undefined).map((log) => log.logId)
     : [];
   return released.length > 0
-    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${released.join(' ')}\` to bind the logs to the new repository, and then \`vlog-dr verify\`.`
+    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${released.join(' ')}\` to bind the ` +
+        'logs to the new repository, and then `vlog-dr verify`.'
     : '`vlog-dr verify`, and `vlog-dr fence` when unreachable servers return.';
 }
 
-/** Describes the sides of a fork in enough detail to decide which one the application has read and acted on. */
+/**
+ * Describes the sides of a fork in enough detail to decide which one the application has read and acted on.
+ */
 function sidesText({ logId, sides, setAsideIn }: LogPlan): string[] {
   return sides.flatMap((side, index) =>
     listOf(
-      `  Side ${index + 1}, ${side.logletId}${side.kept === undefined ? '' : side.kept ? ': KEPT' : ': set aside'}`,
+      `  Side ${index + 1}, ${side.logletId}` +
+        `${side.kept === undefined ? '' : side.kept ? ': KEPT' : ': set aside'}`,
       ...side.loglets.map((one) => `     ${holdingText(one)}`),
       side.kept === undefined && `     to keep it: --choose-side ${logId}=${side.logletId}`,
       side.kept === false && `     its entries go to ${setAsideIn}`,
@@ -306,7 +326,8 @@ function otherSideText(logId: LogId, written: WrittenFile | undefined): string[]
       ? ''
       : ` No server returned ${intervals(missing)}, so those entries are not in the file.`;
   return listOf(
-    `The other side of log ${logId} is sealed. Its entries are in ${file}: ${plural(entries, 'entry')}.${lacking}`,
+    `The other side of log ${logId} is sealed. ` +
+      `Its entries are in ${file}: ${plural(entries, 'entry')}.${lacking}`,
     entries !== 0 &&
       `To append them at the end of the log, if their owners agree: \`${appendCommand(logId, file)}\``,
   );

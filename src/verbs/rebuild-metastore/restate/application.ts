@@ -46,7 +46,8 @@ export function applicationSteps(
         messages.from({
           name: 'check messages',
           describe:
-            'Check that every partition accepts a message from each partition that was rolled back. If one does not, advance the sequence numbers further.',
+            'Check that every partition accepts a message from each partition that was rolled back. ' +
+            'If one does not, advance the sequence numbers further.',
           isNeeded: (context) => isServing() && hasFillers(current(context).plan),
           run: async (context) => checkMessages(await open(context)),
         }),
@@ -89,11 +90,12 @@ export async function checkInvocations(messaging: Messaging): Promise<Applicatio
 }
 
 /**
- * A call whose request or response was in the lost records waits forever. If the callee has completed, its result is
- * sent again. If the callee is gone, there is no way to know whether it ran, so the decision is left to the operator.
+ * A call whose request or response was in the lost records waits forever. If the callee has completed, its
+ * result is sent again. If the callee is gone, there is no way to know whether it ran, so the decision is
+ * left to the operator.
  *
- * Calls from live traffic briefly look the same. Flushing the outboxes before each query tells them apart: after a
- * flush, a missing callee was never started, and a missing response was never sent.
+ * Calls from live traffic briefly look the same. Flushing the outboxes before each query tells them apart:
+ * after a flush, a missing callee was never started, and a missing response was never sent.
  */
 async function settleCalls(
   messaging: Messaging,
@@ -120,7 +122,10 @@ async function settleCalls(
   return { resent: completed.length, unanswered: orphans.filter(({ calleeId }) => !statuses.has(calleeId)) };
 }
 
-/** Waits until every in-flight message between the partitions of these calls, in one direction, has been applied. */
+/**
+ * Waits until every in-flight message between the partitions of these calls, in one direction, has been
+ * applied.
+ */
 async function flush(
   messaging: Messaging,
   calls: readonly PendingCall[],

@@ -3,7 +3,10 @@ import type { NamedInvocation } from '../../../core/restate/records.ts';
 import { inflect, listOf, momentText, plural } from '../../../core/text.ts';
 import type { ApplicationResult, MessageCheck, RestateLogPlan } from './schema.ts';
 
-/** Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has the full lists. */
+/**
+ * Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has
+ * the full lists.
+ */
 
 const SERVICES_SHOWN = 8;
 const KEYS_SHOWN = 5;
@@ -16,7 +19,8 @@ export function describeLoss({ logId, loss: { application } }: RestateLogPlan): 
   const unnamed = invocations.filter(({ service }) => service === undefined).length;
   return listOf(
     since === undefined
-      ? `It is unknown when the lost records of partition ${logId} begin, because no surviving record precedes them.`
+      ? `It is unknown when the lost records of partition ${logId} begin, ` +
+          'because no surviving record precedes them.'
       : `Partition ${logId} loses any work that it acknowledged after ${momentText(since)}.`,
     until !== undefined && `The lost records continue until at least ${momentText(until)}.`,
     invocations.length === 0
@@ -41,7 +45,9 @@ function describeKeys(invocations: readonly NamedInvocation[]): string {
   const keys = [...new Set(invocations.flatMap(({ key }) => key ?? []))].sort();
   if (keys.length === 0) return '';
   const more = keys.length > KEYS_SHOWN ? ` and ${keys.length - KEYS_SHOWN} more` : '';
-  return `, with ${inflect(keys.length, 'key')} ${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`;
+  return (
+    `, with ${inflect(keys.length, 'key')} ` + `${keys.slice(0, KEYS_SHOWN).map(printable).join(', ')}${more}`
+  );
 }
 
 export function describeApplication(result: ApplicationResult): string[] {
@@ -73,16 +79,21 @@ const FEATURES = {
 
 function describeMessages({ logId, state, detail }: MessageCheck): string {
   if (state === 'accepted late')
-    return `WARN: other partitions accept messages from partition ${logId} now, but may have dropped calls and one-way sends that it made during the recovery.`;
+    return (
+      `WARN: other partitions accept messages from partition ${logId} now, ` +
+      'but may have dropped calls and one-way sends that it made during the recovery.'
+    );
   return state === 'dropped'
-    ? `CRITICAL: new calls and one-way sends from partition ${logId} are DROPPED ${detail}. Keep traffic away from the cluster, and restore it from a restore point.`
+    ? `CRITICAL: new calls and one-way sends from partition ${logId} are DROPPED ${detail}. ` +
+        'Keep traffic away from the cluster, and restore it from a restore point.'
     : `NOT CHECKED: whether other partitions accept new messages from partition ${logId} (${detail}).`;
 }
 
 function describeStuck(stuck: NonNullable<ApplicationResult['stuckInvocations']>): string[] {
   if (stuck.length === 0) return [];
   return listOf(
-    `STUCK: ${plural(stuck.length, 'invocation')} can never finish. Later calls to the same object wait until you run:`,
+    `STUCK: ${plural(stuck.length, 'invocation')} can never finish. ` +
+      'Later calls to the same object wait until you run:',
     ...stuck
       .slice(0, STUCK_SHOWN)
       .map(({ command, target, reason }) => `  ${command}  # ${printable(target)}: ${reason}`),
@@ -100,7 +111,10 @@ export function needsAttention(result: ApplicationResult): boolean {
 
 const LONGEST_NAME = 60;
 
-/** Callers choose the keys, so a key may hold a line break or a terminal escape. These lines get pasted into a shell. */
+/**
+ * Callers choose the keys, so a key may hold a line break or a terminal escape. These lines get pasted into a
+ * shell.
+ */
 function printable(text: string): string {
   const safe = text.replace(/[\p{C}\u2028\u2029`]/gu, '?');
   return safe.length > LONGEST_NAME ? `${safe.slice(0, LONGEST_NAME)}…` : safe;

@@ -24,12 +24,12 @@ import { type RegistersApplied, restartSteps, settleSteps } from './settle.ts';
 import { describeFill, fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
- * Writes a reviewed set of registers. The values may exist only in the memory of a node that is about to be stopped, so
- * they are first saved to a file that belongs to the run. If nodes are given up, the surviving nodes first flush their
- * partitions. A killed run resumes from that file.
+ * Writes a reviewed set of registers. The values may exist only in the memory of a node that is about to be
+ * stopped, so they are first saved to a file that belongs to the run. If nodes are given up, the surviving
+ * nodes first flush their partitions. A killed run resumes from that file.
  *
- * The first step plans again, because the cluster may have changed. Steps that the new plan might require are listed as
- * "if needed".
+ * The first step plans again, because the cluster may have changed. Steps that the new plan might require are
+ * listed as "if needed".
  */
 export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersApplyInput, RegistersApplied> {
   const saved = new StepResult<SavedRebuild>(savedStepSchema);
@@ -38,7 +38,9 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
     steps: [
       saved.from({
         name: 'keep',
-        describe: `Query everything again, continue only if the plan still holds, and save all ${plan.registers.length} registers to a file that only you can read.`,
+        describe:
+          'Query everything again, continue only if the plan still holds, ' +
+          `and save all ${plan.registers.length} registers to a file that only you can read.`,
         run: (input) => replanAndSave(input),
       }),
       ...(plan.newEtcd === undefined ? inPlaceSteps(plan, saved) : etcdSteps(plan, plan.newEtcd, saved)),
@@ -49,14 +51,16 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
 }
 
 /**
- * Writes the registers into the cluster's existing store. If nodes are given up, the cluster may be inspected first.
+ * Writes the registers into the cluster's existing store. If nodes are given up, the cluster may be inspected
+ * first.
  */
 function inPlaceSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
 ): Steps<RegistersApplyInput> {
   const givesUpNodes = plan.stated.lost !== undefined;
-  // Fillers can be stored only on nodes that have joined, so a store that does not serve always needs the inspection.
+  // Fillers can be stored only on nodes that have joined, so a store that does not serve always needs the
+  // inspection.
   const mustInspect = plan.inspection !== undefined && plan.store.state !== 'serves';
   let wasInspected = mustInspect;
   const inspectOrPrepare = (): Steps<RegistersApplyInput> => {
@@ -78,7 +82,9 @@ function inPlaceSteps(
     ...(givesUpNodes ? liveNodes(plan) : []).map(
       ({ name, address }): Step<RegistersApplyInput> => ({
         name: `flush ${name}`,
-        describe: `Flush the applied partition state of ${name} to disk. The node will be restarted, and the records that its partitions would replay may be lost.`,
+        describe:
+          `Flush the applied partition state of ${name} to disk. ` +
+          'The node will be restarted, and the records that its partitions would replay may be lost.',
         run: ({ deps }) => deps.cluster.flushPartitions(address),
       }),
     ),
@@ -90,11 +96,13 @@ function inPlaceSteps(
       describeArchived: describeArchived(plan),
       describeFillers:
         givesUpNodes || fillers > 0n
-          ? `Store about ${fillers} records that have no effect after the ends of the shortened logs. They advance each partition's sequence numbers, so that other partitions do not drop its new messages as duplicates.`
+          ? `Store about ${fillers} records that have no effect after the ends of the shortened logs. ` +
+            "They advance each partition's sequence numbers, " +
+            'so that other partitions do not drop its new messages as duplicates.'
           : undefined,
-      // Disable the lost nodes only after the restart. An inspected partition reads its old loglet up to the seal that
-      // held the log. If the lost nodes were already disabled, the partition could repair that loglet and read past the
-      // log's new end.
+      // Disable the lost nodes only after the restart. An inspected partition reads its old loglet up to the
+      // seal that held the log. If the lost nodes were already disabled, the partition could repair that
+      // loglet and read past the log's new end.
       postponed: () => (wasInspected ? NODES : undefined),
     }),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),
@@ -112,7 +120,10 @@ function describeArchived({ logs }: Draft<RegistersPlan>): string | undefined {
     archived === undefined ? [] : [`${archived.from} to ${archived.to - 1n} of log ${logId}`],
   );
   if (ranges.length === 0) return undefined;
-  return `Copy records ${ranges.join(', ')} from the record archive to the surviving nodes, so that they are not lost.`;
+  return (
+    `Copy records ${ranges.join(', ')} from the record archive to the surviving nodes, ` +
+    'so that they are not lost.'
+  );
 }
 
 function whyRestarted({ stated, releasesHeldLogs }: Draft<RegistersPlan>): string {

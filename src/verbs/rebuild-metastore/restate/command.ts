@@ -45,7 +45,8 @@ interface RebuildRequest {
 }
 
 /**
- * `rebuild-metastore` and `force-new-cluster`: rebuilds all registers of a Restate cluster from the surviving evidence.
+ * `rebuild-metastore` and `force-new-cluster`: rebuilds all registers of a Restate cluster from the surviving
+ * evidence.
  */
 export async function rebuildRegisters(
   app: PlanApp,
@@ -63,8 +64,12 @@ export async function rebuildRegisters(
   stage.done(`${answering.length} of ${observation.nodes.length} nodes answer`);
   if (answering.length === 0)
     throw refusal('E_UNREACHABLE', {
-      message: `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} is reachable. A rebuild needs reachable log-servers.`,
-      hint: 'Start the nodes, or check their addresses. Do not restart nodes that are still running, because they hold the registers in memory.',
+      message:
+        `None of the nodes at ${observation.nodes.map(({ address }) => address).join(', ')} is reachable. ` +
+        'A rebuild needs reachable log-servers.',
+      hint:
+        'Start the nodes, or check their addresses. ' +
+        'Do not restart nodes that are still running, because they hold the registers in memory.',
     });
   const { plan } = planRegisters({
     command,
@@ -76,12 +81,15 @@ export async function rebuildRegisters(
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
 }
 
-/** Rejects the flags that apply only to native clusters. Silently ignoring them would mislead the operator. */
+/**
+ * Rejects the flags that apply only to native clusters. Silently ignoring them would mislead the operator.
+ */
 function refuseOthers(options: Options<'rebuild-metastore'>): void {
   options.refuse(['reconfigure'], 'does not apply to Restate, whose nodes reconfigure their logs themselves');
   options.refuse(
     ['fromCaches', 'fromMetastore', 'into'],
-    'does not apply to Restate. The caches are read from the nodes, and `metaStore` in the configuration selects the store to fill',
+    'does not apply to Restate. The caches are read from the nodes, ' +
+      'and `metaStore` in the configuration selects the store to fill',
   );
 }
 
@@ -115,7 +123,8 @@ export const registersKind: PlanKind<RegistersPlan> = {
       results: { registers: done.registers, logs: done.logs, ...applied },
       text: writtenText(done, applied),
       next: applied.results.every(({ writable }) => writable)
-        ? '`vlog-dr verify`, and then `vlog-dr backup`, because a backup holds metadata that the log-servers do not have.'
+        ? '`vlog-dr verify`, and then `vlog-dr backup`, ' +
+          'because a backup holds metadata that the log-servers do not have.'
         : '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.',
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };
@@ -145,7 +154,8 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
       plan,
       'E_CONSENT_MISSING',
       (missing) =>
-        `Run \`vlog-dr assess\`, which explains the restore. To continue with the shorter logs instead, add ${missing.join(' ')}.`,
+        'Run `vlog-dr assess`, which explains the restore. ' +
+        `To continue with the shorter logs instead, add ${missing.join(' ')}.`,
     );
   refuseByDecision(plan);
 }
@@ -208,7 +218,10 @@ function nodesText({ nodes }: RegistersPlan): string[] {
   });
 }
 
-/** Groups the epoch registers into shared lines. Each partition has one, and most are raised to the same version. */
+/**
+ * Groups the epoch registers into shared lines. Each partition has one, and most are raised to the same
+ * version.
+ */
 function epochsTogether(registers: RegistersPlan['registers']): string[] {
   const isEpoch = ({ key }: { readonly key: string }) => key.startsWith(EPOCH_PREFIX);
   const epochs = registers.filter(isEpoch).map((register) => ({
@@ -218,7 +231,10 @@ function epochsTogether(registers: RegistersPlan['registers']): string[] {
   return [...registers.filter((one) => !isEpoch(one)).map(registerText), ...byLogs(epochs, '  ')];
 }
 
-/** Logs that need no consent share a line with similar logs. `--verbose` shows the segments and positions of each. */
+/**
+ * Logs that need no consent share a line with similar logs. `--verbose` shows the segments and positions of
+ * each.
+ */
 function plainTogether(logs: readonly RestateLogPlan[]): string[] {
   const isPlain = ({ verdict, loss }: RestateLogPlan) => verdict === 'proven' && loss.lost.length === 0;
   const plain = logs.filter(isPlain).map(({ logId, verdict, lastSegment, completed, loss }) => ({
@@ -250,7 +266,8 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
   const completed = log.completed > 0 ? `, ${log.completed} of them found on the log-servers` : '';
   return listOf(
     '',
-    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${log.segments.length} segments${completed}; the last one is ${log.lastSegment}`,
+    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${log.segments.length} segments${completed}; ` +
+      `the last one is ${log.lastSegment}`,
     ...pictureText(logPicture(log)),
     ...segments.map(segmentText),
     ...log.dropped.map(({ logletId, because }) => `  ${logletId} is left out: ${because}`),
@@ -262,7 +279,9 @@ function logText(log: RestateLogPlan, segments = log.segments): string[] {
   );
 }
 
-/** The plan does not record the tail of an open segment, so a chain of only that segment has no scale to draw. */
+/**
+ * The plan does not record the tail of an open segment, so a chain of only that segment has no scale to draw.
+ */
 function logPicture({ segments, lastSegment, loss }: RestateLogPlan): Picture | undefined {
   const loglets = segments.filter(({ kind }) => kind === 'replicated');
   if (loglets[0]?.end === undefined) return undefined;
@@ -281,13 +300,17 @@ function segmentText(segment: RestateLogPlan['segments'][number]): string {
   const range = `${start} to ${end ?? '…'}`;
   if (kind !== 'replicated') return `  ${index}  ${range}  ${kind}`;
   const sealed = sealedOn.length > 0 ? `, sealed on ${names(sealedOn)}` : '';
-  return `  ${index}  ${range}  ${logletId} on ${names(nodeset)} ${replication ?? ''}; answering: ${names(responders)}${sealed}; ${evidence.join('; ')}`;
+  return (
+    `  ${index}  ${range}  ${logletId} on ${names(nodeset)} ${replication ?? ''}; answering: ` +
+    `${names(responders)}${sealed}; ${evidence.join('; ')}`
+  );
 }
 
 function writtenText(plan: RegistersPlan, applied: Omit<RegistersApplied, 'plan'>): string {
   const written = plan.registers.filter(({ action }) => action === 'write').length;
   return [
-    `${plan.cluster.name} has its registers again: ${written} written, ${plan.registers.length - written} already correct.`,
+    `${plan.cluster.name} has its registers again: ${written} written, ` +
+      `${plan.registers.length - written} already correct.`,
     ...byLogs(
       applied.results.map(({ logId, writable, tail, ...why }) => {
         const taking =

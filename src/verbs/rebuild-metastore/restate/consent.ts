@@ -41,7 +41,10 @@ export function consentNeeded(
   return needs;
 }
 
-/** Returns the nodes that the cluster will continue without. The operator must declare each of them lost by name. */
+/**
+ * Returns the nodes that the cluster will continue without. The operator must declare each of them lost by
+ * name.
+ */
 function lostByName({ evidence }: RestateObservation, { nodes }: RebuiltSet): string[] {
   if (evidence.stated.lost === undefined) return [];
   const copy = newestCopy(NODES, evidence.sets)?.set.nodes;
@@ -52,8 +55,8 @@ function lostByName({ evidence }: RestateObservation, { nodes }: RebuiltSet): st
 }
 
 /**
- * Whether the unreachable nodes held a majority of the lost store. If they returned with their data, they would form a
- * second control plane.
+ * Whether the unreachable nodes held a majority of the lost store. If they returned with their data, they
+ * would form a second control plane.
  */
 function oldStoreCouldReturn(
   { nodes }: RebuiltSet,

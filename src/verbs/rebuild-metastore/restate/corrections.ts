@@ -19,8 +19,8 @@ import type { FeatureCheck } from './schema.ts';
 const PATIENCE = { forMs: 60_000, everyMs: TRY_AGAIN_MS };
 
 /**
- * Corrects the guessed sequencers. Returns the version of the chains that the nodes must be restarted to load, or
- * `null` if they already have the right chains.
+ * Corrects the guessed sequencers. Returns the version of the chains that the nodes must be restarted to
+ * load, or `null` if they already have the right chains.
  */
 export async function correctSequencers(input: SavedInput, names: readonly string[]): Promise<number | null> {
   const { deps, keep, keptAs, clock } = input;
@@ -49,8 +49,9 @@ export async function correctSequencers(input: SavedInput, names: readonly strin
 }
 
 /**
- * Asks the joined log-servers for the sequencer of each loglet, and polls until all have reported or the deadline
- * passes. A server reports a loglet only once the tables can be queried and the loglet has been requested.
+ * Asks the joined log-servers for the sequencer of each loglet, and polls until all have reported or the
+ * deadline passes. A server reports a loglet only once the tables can be queried and the loglet has been
+ * requested.
  */
 async function askSequencers(
   input: RegistersApplyInput,
@@ -74,7 +75,9 @@ function chainsIn(register: RegisterValue | undefined): Chains {
   const decoded = register && decodeChains(register.bytes);
   if (decoded?.ok === true) return decoded.value;
   throw new DrError('E_REGISTER_TAKEN', {
-    message: `The chains that were just written cannot be read: ${decoded?.problem ?? 'they are gone'}. The nodes have joined with them.`,
+    message:
+      `The chains that were just written cannot be read: ${decoded?.problem ?? 'they are gone'}. ` +
+      'The nodes have joined with them.',
     context: { key: CHAINS },
   });
 }
@@ -89,7 +92,10 @@ export async function disableLostNodes(input: SavedInput): Promise<void> {
   await patchRegister(input, NODES, (bytes, version) => patchNodes(bytes, version, changes), planned.version);
 }
 
-/** Compares the guessed features with stored invocations. After a correction the nodes must be restarted: they read features only at start. */
+/**
+ * Compares the guessed features with stored invocations. After a correction the nodes must be restarted: they
+ * read features only at start.
+ */
 export async function checkFeatures(input: SavedInput): Promise<FeatureCheck> {
   const { deps, clock, plan } = input;
   const guessed = plan.guessedFeatures ?? [];

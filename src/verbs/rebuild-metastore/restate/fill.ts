@@ -21,8 +21,8 @@ import { liveNodes, type RegistersApplyInput } from './replan.ts';
 import type { RegistersPlan, RestateLogResult } from './schema.ts';
 
 /**
- * Requires every etcd member to be reachable. If one address in a node's list is dead, a starting node exits, and a
- * running node fails every second change.
+ * Requires every etcd member to be reachable. If one address in a node's list is dead, a starting node exits,
+ * and a running node fails every second change.
  */
 export async function assertAllReachable(store: RegisterStore): Promise<void> {
   const { members } = await store.health();
@@ -30,13 +30,20 @@ export async function assertAllReachable(store: RegisterStore): Promise<void> {
   const { endpoints } = store.description;
   if (silent.length === 0 && members.some((one) => one.isVoter === false && endpoints.includes(one.endpoint)))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `An etcd address does not serve clients, so nothing was written. ${describeNonVoters({ kind: 'etcd', members })}`,
+      message:
+        'An etcd address does not serve clients, so nothing was written. ' +
+        `${describeNonVoters({ kind: 'etcd', members })}`,
       hint: 'Then resume the run.',
     });
   if (silent.length === 0) return;
   throw new DrError('E_METASTORE_UNAVAILABLE', {
-    message: `These etcd addresses are unreachable: ${silent.map(({ endpoint }) => endpoint).join(', ')}. Nothing was written, and no node was started, because a node that cannot reach one of its etcd addresses exits and loses its cached metadata.`,
-    hint: 'Start those members, or remove them from the configurations of the nodes and of vlog-dr. Then resume the run.',
+    message:
+      `These etcd addresses are unreachable: ${silent.map(({ endpoint }) => endpoint).join(', ')}. ` +
+      'Nothing was written, and no node was started, ' +
+      'because a node that cannot reach one of its etcd addresses exits and loses its cached metadata.',
+    hint:
+      'Start those members, or remove them from the configurations of the nodes and of vlog-dr. ' +
+      'Then resume the run.',
   });
 }
 
@@ -50,9 +57,9 @@ interface Filling {
 const REREAD_MS = 40_000;
 
 /**
- * Running nodes may have moved a partition through the emptied store, under a version that the partition's log already
- * uses for a different replica set. A node that reads such a conflict in the log stops itself. The running nodes must
- * therefore learn the raised versions before the other registers let more nodes join.
+ * Running nodes may have moved a partition through the emptied store, under a version that the partition's
+ * log already uses for a different replica set. A node that reads such a conflict in the log stops itself.
+ * The running nodes must therefore learn the raised versions before the other registers let more nodes join.
  */
 export async function replaceEpochsOfNodes(
   cluster: RestateCluster,
@@ -82,9 +89,9 @@ const FILL_MS = 60_000;
 export const TRY_AGAIN_MS = 250;
 
 /**
- * Fills an empty store with the whole set. Otherwise it writes one register at a time, each over exactly the value on
- * which the plan was based. It retries while the store is unreachable or a write's outcome is unknown. Retrying is
- * safe, because each write recognizes its own earlier result.
+ * Fills an empty store with the whole set. Otherwise it writes one register at a time, each over exactly the
+ * value on which the plan was based. It retries while the store is unreachable or a write's outcome is
+ * unknown. Retrying is safe, because each write recognizes its own earlier result.
  */
 export async function fillStore(store: RegisterStore, { plan, values, clock }: Filling): Promise<void> {
   const fill = () => (isEmpty(plan) ? store.fill(values) : replaceAll(store, plan, values));
@@ -108,15 +115,18 @@ export async function replaceAll(
     if (action !== 'write') continue;
     const epoch = epochIn(key, value);
     let put = await store.compareAndSet(key, before ?? undefined, value);
-    // Leader elections continue meanwhile, and each one writes an epoch. The later of two epochs wins, regardless of
-    // who wrote it.
+    // Leader elections continue meanwhile, and each one writes an epoch. The later of two epochs wins,
+    // regardless of who wrote it.
     while (put.outcome === 'conflict' && epoch > epochIn(key, put.current))
       put = await store.compareAndSet(key, put.current?.version, value);
-    // The register may hold our own write, if the reply was lost or an earlier run was killed right after writing.
+    // The register may hold our own write, if the reply was lost or an earlier run was killed right after
+    // writing.
     if (put.outcome === 'installed' || sameRegister(put.current, value)) continue;
     if (epochIn(key, put.current) > 0n) continue;
     throw new DrError('E_REGISTER_TAKEN', {
-      message: `${key} is at version ${put.current?.version ?? 'none'}, but the plan was based on version ${before ?? 'none'}. It was not changed; the registers that precede it in the plan were written.`,
+      message:
+        `${key} is at version ${put.current?.version ?? 'none'}, but the plan was based on version ` +
+        `${before ?? 'none'}. It was not changed; the registers that precede it in the plan were written.`,
       context: { key },
     });
   }
@@ -133,8 +143,8 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
 }
 
 /**
- * Waits until every started node, and at least one node overall, is waiting for a store to be provisioned. After the
- * timeout, one waiting node is enough to continue.
+ * Waits until every started node, and at least one node overall, is waiting for a store to be provisioned.
+ * After the timeout, one waiting node is enough to continue.
  */
 export async function awaitWaiting(input: RegistersApplyInput, named: RegistersPlan['nodes']): Promise<void> {
   const started = named.map(({ name }) => locateNode(input.deps.processControl.locations, name));
@@ -146,15 +156,16 @@ export async function awaitWaiting(input: RegistersApplyInput, named: RegistersP
   if (isAnyWaiting(await pollNodes(input, areAllWaiting))) return;
   throw new DrError('E_UNREACHABLE', {
     message:
-      'No node is waiting for a metadata store to be provisioned. The surviving nodes’ copies of the old store were moved aside, and nothing has been written yet.',
+      'No node is waiting for a metadata store to be provisioned. ' +
+      'The surviving nodes’ copies of the old store were moved aside, and nothing has been written yet.',
     hint: 'Start a node with the metadata-server role, then resume the run.',
   });
 }
 
 /**
- * Waits until every node that answered at planning time has joined, with the wanted version of the chains and the
- * planned version of every other register that it caches. A register that a node cannot read is as good as lost.
- * Returns the nodes that did not join.
+ * Waits until every node that answered at planning time has joined, with the wanted version of the chains and
+ * the planned version of every other register that it caches. A register that a node cannot read is as good
+ * as lost. Returns the nodes that did not join.
  */
 export async function awaitJoined(
   input: RegistersApplyInput,
@@ -169,9 +180,9 @@ export async function awaitJoined(
 }
 
 /**
- * Returns each log's tail as the cluster itself finds it now. `writable` means that the log is open and that its
- * partition answers a call. A listed leader is not enough: a leader with an outdated epoch is active and writes, but
- * its partition skips its records.
+ * Returns each log's tail as the cluster itself finds it now. `writable` means that the log is open and that
+ * its partition answers a call. A listed leader is not enough: a leader with an outdated epoch is active and
+ * writes, but its partition skips its records.
  */
 export async function findTails(input: RegistersApplyInput, patienceMs: number): Promise<RestateLogResult[]> {
   const version = chainsVersion(input.plan);

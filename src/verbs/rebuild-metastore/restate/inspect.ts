@@ -21,23 +21,26 @@ import { type RegistersPlan, savedStepSchema } from './schema.ts';
 import { fillSteps, prepareStoreSteps } from './write.ts';
 
 /**
- * Starts the cluster with its shortened logs held (see `core/restate/inspection.ts`), waits until the surviving workers
- * report their state, and plans again into `saved`. The new plan gives up no more than the reviewed one.
+ * Starts the cluster with its shortened logs held (see `core/restate/inspection.ts`), waits until the
+ * surviving workers report their state, and plans again into `saved`. The new plan gives up no more than the
+ * reviewed one.
  */
 export function inspectionSteps(
   plan: Draft<RegistersPlan>,
   saved: StepResult<SavedRebuild>,
 ): Step<RegistersApplyInput>[] {
   const holding = new StepResult<SavedRebuild>(savedStepSchema);
-  // A controller remembers the leaders that it has chosen, even if elections are frozen. All survivors must therefore
-  // be down at the same time, unless moving their parts of the store aside has already ensured that.
+  // A controller remembers the leaders that it has chosen, even if elections are frozen. All survivors must
+  // therefore be down at the same time, unless moving their parts of the store aside has already ensured
+  // that.
   const stopped = liveNodes(plan).every(({ setAside }) => setAside) ? [] : liveNodes(plan);
   const partitions = plan.inspection?.partitions ?? [];
   const steps: Step<RegistersApplyInput>[] = [
     holding.from({
       name: 'keep',
       describe:
-        'Prepare registers under which the affected partitions elect no leader. No node and no record is given up.',
+        'Prepare registers under which the affected partitions elect no leader. ' +
+        'No node and no record is given up.',
       run: (input) =>
         replanAndSave({ ...withSaved(input, saved), extra: { ...input.extra, isInspection: true } }),
     }),
@@ -73,13 +76,14 @@ export function inspectionSteps(
 
 function planAgain(input: SavedInput): Promise<SavedRebuild> {
   const { clock, extra, plan } = input;
-  // The versions of the final registers must be higher than those of the inspection, and must not run ahead of the
-  // clock.
+  // The versions of the final registers must be higher than those of the inspection, and must not run ahead
+  // of the clock.
   const stated = { ...plan.stated, plannedAt: Math.floor(clock.now() / 1_000) };
   const reviewed = { ...plan, stated, store: { kind: plan.store.kind, state: 'serves' as const } };
   return replanAndSave(
     { ...input, plan: reviewed, extra: { ...extra, stated } },
-    'The metadata store serves, and no record was given up. The logs are held until `vlog-dr rebuild-metastore` is applied again.',
+    'The metadata store serves, and no record was given up. ' +
+      'The logs are held until `vlog-dr rebuild-metastore` is applied again.',
   );
 }
 
@@ -91,7 +95,8 @@ async function awaitState(input: SavedInput): Promise<void> {
   const { deps, clock } = input;
   const { cluster } = deps;
   const { epochs, chains } = await loadSaved(input);
-  // A worker whose state is below the trim point reports that state briefly, and then replaces it with a snapshot.
+  // A worker whose state is below the trim point reports that state briefly, and then replaces it with a
+  // snapshot.
   const trimmed =
     (await cluster.snapshotRepository()) === 'none'
       ? undefined

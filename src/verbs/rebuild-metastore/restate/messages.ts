@@ -14,9 +14,10 @@ import type { MessageCheck } from './schema.ts';
 /**
  * Keeps a partition that was rolled back from reusing the sequence numbers of its messages (see `LossScan`).
  *
- * The fillers go into a loglet of their own, before any chain names it. The partition therefore applies them before it has a leader,
- * and so before it can send anything new. The loglet ends with one probe for each partition. If a probe is accepted, then every later
- * message to that partition has a higher number and is accepted too.
+ * The fillers go into a loglet of their own, before any chain names it. The partition therefore applies them
+ * before it has a leader, and so before it can send anything new. The loglet ends with one probe for each
+ * partition. If a probe is accepted, then every later message to that partition has a higher number and is
+ * accepted too.
  */
 
 type Partition = PartitionTable['partitions'][number];
@@ -39,7 +40,10 @@ export async function openMessaging(input: SavedInput): Promise<Messaging> {
 
 const BATCH = 2_000n;
 
-/** Stores the fillers and probes on every surviving log-server, and seals their loglets. Storing them again is harmless. */
+/**
+ * Stores the fillers and probes on every surviving log-server, and seals their loglets. Storing them again is
+ * harmless.
+ */
 export async function storeFillers(input: SavedInput): Promise<void> {
   const { plan, deps } = input;
   const { partitions } = await openMessaging(input);
@@ -59,7 +63,10 @@ export async function storeFillers(input: SavedInput): Promise<void> {
   }
 }
 
-/** The batches of records that `checkMessages` expects a partition to apply. `round` is the time of planning in milliseconds. */
+/**
+ * The batches of records that `checkMessages` expects a partition to apply. `round` is the time of planning
+ * in milliseconds.
+ */
 export function listFillersAndProbes(
   round: bigint,
   sender: Partition,
@@ -87,7 +94,10 @@ function probeId(round: bigint, sender: Partition, receiver: Partition): string 
 const EXTRA_ROUNDS = 8;
 const FIRST_EXTRA_FILLERS = 2_000n;
 
-/** Checks that the probes were accepted. If one was dropped, adds fillers through the leader until a new probe is accepted. */
+/**
+ * Checks that the probes were accepted. If one was dropped, adds fillers through the leader until a new probe
+ * is accepted.
+ */
 export async function checkMessages(messaging: Messaging): Promise<MessageCheck[]> {
   const { plan, partitions } = messaging;
   const round = BigInt(plan.stated.plannedAt ?? 0) * 1_000n;
@@ -113,8 +123,8 @@ export async function checkMessages(messaging: Messaging): Promise<MessageCheck[
 }
 
 /**
- * Sends probes through a partition's outbox, and returns the receivers that dropped theirs. An outbox keeps its order, so every earlier
- * message to the other receivers has been applied by then.
+ * Sends probes through a partition's outbox, and returns the receivers that dropped theirs. An outbox keeps
+ * its order, so every earlier message to the other receivers has been applied by then.
  */
 export async function sendProbes(
   messaging: Messaging,
@@ -143,7 +153,10 @@ interface ProbeRound {
   readonly backlog: bigint;
 }
 
-/** A partition always accepts its own probe. That distinguishes a probe that was dropped from one that has not been sent yet. */
+/**
+ * A partition always accepts its own probe. That distinguishes a probe that was dropped from one that has not
+ * been sent yet.
+ */
 async function awaitProbes(
   { deps, clock }: Messaging,
   { round, sender, receivers, backlog }: ProbeRound,
@@ -172,7 +185,10 @@ export async function removeProbes(messaging: Messaging): Promise<void> {
   }
 }
 
-/** Appends through the partition's current leader. Every record that a recovery writes is safe to append twice. */
+/**
+ * Appends through the partition's current leader. Every record that a recovery writes is safe to append
+ * twice.
+ */
 export async function append(
   { deps, clock, plan }: Messaging,
   partition: Partition,

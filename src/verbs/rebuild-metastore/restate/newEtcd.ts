@@ -22,8 +22,8 @@ type NewEtcdApply = SavedInput &
   EtcdContext<RegisterStore> & { readonly admin: RegisterStoreAdmin; readonly made: NewEtcd };
 
 /**
- * Creates an etcd with a majority again. The nodes keep running on their caches meanwhile, and see either all of its
- * registers or none.
+ * Creates an etcd with a majority again. The nodes keep running on their caches meanwhile, and see either all
+ * of its registers or none.
  */
 export function etcdSteps(
   plan: Draft<RegistersPlan>,
@@ -68,7 +68,9 @@ async function copySurvivors({ admin, made, journal }: NewEtcdApply): Promise<vo
     const version = found.registers.get(CHAINS)?.version;
     if (version === registers[CHAINS] && found.registers.size === Object.keys(registers).length) continue;
     throw refusal('E_PLAN_OUT_OF_DATE', {
-      message: `The registers in ${name} have changed since the plan was made, so something is still writing to it.`,
+      message:
+        `The registers in ${name} have changed since the plan was made, ` +
+        'so something is still writing to it.',
       context: { survivor: name },
     });
   }

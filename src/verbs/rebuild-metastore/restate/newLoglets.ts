@@ -20,7 +20,9 @@ interface NewLoglet<T> {
   ) => Promise<unknown>;
 }
 
-/** Stores the records on every surviving log-server of the loglet, and seals it. Doing so again is harmless. */
+/**
+ * Stores the records on every surviving log-server of the loglet, and seals it. Doing so again is harmless.
+ */
 export async function storeAndSeal<T>(
   { plan, deps, clock }: SavedInput,
   chains: Chains | undefined,
@@ -41,8 +43,8 @@ export async function storeAndSeal<T>(
         firstOffset += BigInt(records.length);
       }
     } catch (error) {
-      // A conflict means that an interrupted run has already sealed the loglet. A run seals only after storing
-      // everything.
+      // A conflict means that an interrupted run has already sealed the loglet. A run seals only after
+      // storing everything.
       if (isPortError(error, 'conflict')) continue;
       throw error;
     }
@@ -53,8 +55,9 @@ export async function storeAndSeal<T>(
 const BATCH = 2_000;
 
 /**
- * Copies archived records into a new loglet of each shortened log, on every surviving log-server, and seals it. No chain
- * names the loglet yet. The records keep their LSNs, because the segment begins where the surviving records end.
+ * Copies archived records into a new loglet of each shortened log, on every surviving log-server, and seals
+ * it. No chain names the loglet yet. The records keep their LSNs, because the segment begins where the
+ * surviving records end.
  */
 export async function storeArchived(input: SavedInput): Promise<void> {
   const { plan, deps } = input;

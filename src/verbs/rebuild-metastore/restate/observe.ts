@@ -6,7 +6,10 @@ export interface RebuildObservation extends RestateObservation {
   readonly backedUp?: BackedUp;
 }
 
-/** Reads how far the backed-up logs reach, and then observes the cluster. `compareWithBackups` depends on that order. */
+/**
+ * Reads how far the backed-up logs reach, and then observes the cluster. `compareWithBackups` depends on that
+ * order.
+ */
 export async function observeForRebuild(
   ...[deps, extra, remains]: Parameters<typeof observeRestate>
 ): Promise<RebuildObservation> {

@@ -39,8 +39,8 @@ export interface RegistersPlanInput {
 }
 
 /**
- * A plan and its register values. The values are kept out of the plan, because they may contain the secrets of
- * services.
+ * A plan and its register values. The values are kept out of the plan, because they may contain the secrets
+ * of services.
  */
 interface PlannedSet {
   readonly plan: Draft<RegistersPlan>;
@@ -105,7 +105,8 @@ function describeRepositoryAhead({ repositoryAhead }: Pick<RegistersPlan, 'repos
   const advice =
     dataUntil === undefined
       ? 'The repository has only their metadata. Look for the old disks, or for copies of the volumes.'
-      : `The repository has the data up to ${momentText(dataUntil)}. Restore it instead: \`vlog-dr restore --to latest\`.`;
+      : `The repository has the data up to ${momentText(dataUntil)}. ` +
+        'Restore it instead: `vlog-dr restore --to latest`.';
   return [`The nodes have lost records and service state, and a rebuild does not bring them back. ${advice}`];
 }
 
@@ -147,7 +148,8 @@ function plannedRegister(
   const version = value?.version ?? wanted;
   const before = store.registers.get(key);
   const digest = sha256(value?.bytes ?? new Uint8Array());
-  // Compare versions, not bytes. The same version means the same value, but the engine may have re-encoded it.
+  // Compare versions, not bytes. The same version means the same value, but the engine may have re-encoded
+  // it.
   const isThere = before?.version === version;
   return { key, from, version, digest, action: isThere ? 'keep' : 'write', before: before?.version ?? null };
 }
@@ -170,13 +172,21 @@ function findProblems(
   return listOf(
     isSilent &&
       store.kind === 'object-store' &&
-      `The object store is not reachable through any node (${store.detail ?? 'no answer'}). Make its bucket reachable for the nodes, creating an empty one if it is gone, and plan again. Do not restart any node before that, because it would lose its cached metadata.`,
+      `The object store is not reachable through any node (${store.detail ?? 'no answer'}). ` +
+        'Make its bucket reachable for the nodes, creating an empty one if it is gone, and plan again. ' +
+        'Do not restart any node before that, because it would lose its cached metadata.',
     isSilent &&
       store.kind === 'etcd' &&
-      `The etcd is unreachable (${store.detail ?? 'no answer'}). If any etcd data survives, run \`vlog-dr force-new-cluster\` to build a new cluster from it. Otherwise, start an empty etcd on every address that the nodes' configuration lists, and plan again. Do not restart any node before that: a node that cannot reach one of its etcd addresses exits and loses its cached metadata.`,
+      `The etcd is unreachable (${store.detail ?? 'no answer'}). If any etcd data survives, run ` +
+        '`vlog-dr force-new-cluster` to build a new cluster from it. Otherwise, start an empty etcd on ' +
+        "every address that the nodes' configuration lists, and plan again. Do not restart any node before " +
+        'that: a node that cannot reach one of its etcd addresses exits and loses its cached metadata.',
     ...found.map(({ message }) => message),
     rebuilt.logs.some(({ application }) => application !== undefined) &&
-      'The partitions roll back to different points in time. A call between two of them may have taken effect on one side only. An invocation that rolls back to an earlier step repeats its later calls and side effects, and waits again for promises and awakeables that were already resolved. Reconcile the affected keys afterwards.',
+      'The partitions roll back to different points in time. A call between two of them may have taken ' +
+        'effect on one side only. An invocation that rolls back to an earlier step repeats its later ' +
+        'calls and side effects, and waits again for promises and awakeables that were already resolved. ' +
+        'Reconcile the affected keys afterwards.',
     ...damaged,
   );
 }
@@ -188,7 +198,10 @@ export function chainsVersion({ registers }: Pick<RegistersPlan, 'registers'>): 
 
 type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 
-/** Lists the nodes with their reported state, and marks those that must give up their part of a lost built-in store. */
+/**
+ * Lists the nodes with their reported state, and marks those that must give up their part of a lost built-in
+ * store.
+ */
 function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
   const { nodes, evidence, locations, store, controlledBy } = observation;
   const isAnew = store.kind === 'builtin' && store.state === 'lost';
@@ -197,18 +210,18 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
     const known = rebuilt.nodes.find((node) => node.id === id);
     const node = locations.find((one) => sameAddress(one.address, address));
     const isWaiting = answer.kind === 'answered' && answer.ident.metadataServer === 'AWAITING_PROVISIONING';
-    // An unreachable node's directory is also moved aside if it is on this machine, so that the node cannot return with
-    // the old store.
+    // An unreachable node's directory is also moved aside if it is on this machine, so that the node cannot
+    // return with the old store.
     const observed = evidence.observed.find((one) => sameAddress(one.address, address));
     const isWithinReach =
       answer.kind === 'answered' || (controlledBy === 'tool' && observed?.marker !== undefined);
-    // A node that holds no part of the store keeps running, because it serves calls and would lose its cache if it
-    // stopped.
+    // A node that holds no part of the store keeps running, because it serves calls and would lose its cache
+    // if it stopped.
     const roles = answer.kind === 'answered' ? answer.ident.roles : known?.roles;
     const holdsPart = roles === undefined || roles.includes('metadata-server');
     const setAside = isAnew && holdsPart && !isWaiting && isWithinReach;
-    // Nodes whose logs are shortened, and leaders whose records are skipped, need a restart. Otherwise they would
-    // continue with their in-memory state.
+    // Nodes whose logs are shortened, and leaders whose records are skipped, need a restart. Otherwise they
+    // would continue with their in-memory state.
     const isShortened =
       (evidence.stated.lost !== undefined || releasesHeldLogs(observation)) && answer.kind === 'answered';
     const isRestarted = id !== undefined && (rebuilt.passedOver.has(id) || isShortened);
@@ -233,22 +246,25 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
     'No other control plane writes to the old store, and `restatectl provision` is not run.',
     ...unsignedAssumption({ isSigned: !usesUnsigned }),
     completed &&
-      'No log has four consecutive empty loglets, and the nodes of a sealed loglet were notified of its end (true as of Restate 1.7).',
+      'No log has four consecutive empty loglets, ' +
+        'and the nodes of a sealed loglet were notified of its end (true as of Restate 1.7).',
     completed &&
       replication !== undefined &&
       'The replication that you specified is the one that these loglets had.',
     plan.newEtcd !== undefined &&
       plan.newEtcd.start !== 'running' &&
-      'You stop any member of the old etcd cluster that returns. It cannot join the new cluster, but the nodes would still query it.',
+      'You stop any member of the old etcd cluster that returns. ' +
+        'It cannot join the new cluster, but the nodes would still query it.',
     plan.newEtcd === undefined &&
       hasConsent(plan.given, 'old-metastore-destroyed') &&
-      'The unreachable nodes never return with their copy of the old store: you move it aside before starting them.',
+      'The unreachable nodes never return with their copy of the old store: ' +
+        'you move it aside before starting them.',
   );
 }
 
 /**
- * Plans how to create an etcd with a majority from the remains of the old one. Returns `undefined` if the etcd already
- * has a majority and no member needs to be added.
+ * Plans how to create an etcd with a majority from the remains of the old one. Returns `undefined` if the
+ * etcd already has a majority and no member needs to be added.
  */
 export function planNewEtcd(
   remains: EtcdRemains,

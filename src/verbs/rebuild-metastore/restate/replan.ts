@@ -20,8 +20,9 @@ import { draftRegisters, planNewEtcd } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**
- * Observes and plans again right before making a change, and saves the register values. Throws if the new plan is worse
- * than the reviewed one. `effect` tells the operator, in that error, what has already been changed.
+ * Observes and plans again right before making a change, and saves the register values. Throws if the new
+ * plan is worse than the reviewed one. `effect` tells the operator, in that error, what has already been
+ * changed.
  */
 export async function replanAndSave(
   input: RegistersApplyInput,
@@ -43,7 +44,9 @@ export async function replanAndSave(
   const changes = worsened(plan, now);
   if (changes.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `The situation has become worse since plan ${plan.planId.slice(0, 12)} was made: ${changes.join('; ')}.`,
+      message:
+        `The situation has become worse since plan ${plan.planId.slice(0, 12)} was made: ` +
+        `${changes.join('; ')}.`,
       effect,
       context: { planId: plan.planId },
     });
@@ -60,9 +63,10 @@ export function readConsent(plan: RegistersPlan): RegistersConsent {
 }
 
 /**
- * Returns the reasons why a plan may no longer be applied, as complete clauses, or none if it may. A cluster keeps
- * changing between plan and apply: leaders are elected, chains are rewritten, and tails grow. The operator agreed to
- * risks, losses and steps rather than to versions, so a change counts only if it makes one of those worse.
+ * Returns the reasons why a plan may no longer be applied, as complete clauses, or none if it may. A cluster
+ * keeps changing between plan and apply: leaders are elected, chains are rewritten, and tails grow. The
+ * operator agreed to risks, losses and steps rather than to versions, so a change counts only if it makes one
+ * of those worse.
  */
 function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   const { store } = reviewed;
@@ -112,8 +116,8 @@ function usesArchive({ logs }: RegistersPlan): boolean {
 }
 
 function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
-  // A leader whose records are skipped answers no calls, so restarting it is harmless. Elections also happen all the
-  // time.
+  // A leader whose records are skipped answers no calls, so restarting it is harmless. Elections also happen
+  // all the time.
   const isStopped = ({ setAside, restart }: RegistersPlan['nodes'][number]) =>
     setAside || (restart === true && now.stated.lost !== undefined);
   // The reviewed steps start only the nodes that answered, so one that has returned since would stay down.
@@ -135,8 +139,8 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
       now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
     ),
     ...now.registers
-      // Ignore epoch registers. Every election writes one, and the later of two epochs wins, regardless of who wrote
-      // it.
+      // Ignore epoch registers. Every election writes one, and the later of two epochs wins, regardless of
+      // who wrote it.
       .filter(({ key, action }) => action === 'write' && !written.has(key) && !key.startsWith(EPOCH_PREFIX))
       .map(({ key }) => `${key} would be written, too`),
   ];
@@ -167,8 +171,8 @@ export interface RegistersApplyInput {
 }
 
 /**
- * The plan that is actually applied: the reviewed plan updated to the cluster's current state, and the run's file with
- * its values.
+ * The plan that is actually applied: the reviewed plan updated to the cluster's current state, and the run's
+ * file with its values.
  */
 export interface SavedRebuild {
   readonly plan: RegistersPlan;
@@ -178,8 +182,8 @@ export interface SavedRebuild {
 export type SavedInput = RegistersApplyInput & SavedRebuild;
 
 /**
- * Returns the input for a step that runs after the registers were saved. The step works on the plan to which those
- * registers belong.
+ * Returns the input for a step that runs after the registers were saved. The step works on the plan to which
+ * those registers belong.
  */
 export function withSaved(input: RegistersApplyInput, { value }: StepResult<SavedRebuild>): SavedInput {
   return { ...input, ...value, extra: { ...input.extra, stated: value.plan.stated } };

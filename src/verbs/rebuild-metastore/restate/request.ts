@@ -5,7 +5,9 @@ import { IDEMPOTENT_SHARDING } from '../../../core/restate/provisioning.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import type { RegistersConsent } from './consent.ts';
 
-/** Returns the facts that the operator states because no evidence of them survives, and the time of planning. */
+/**
+ * Returns the facts that the operator states because no evidence of them survives, and the time of planning.
+ */
 export function statedIn(app: Cli & Files, options: Options<'rebuild-metastore'>): RestateExtra['stated'] {
   const replication = replicationIn(options);
   const nodes = options.texts('node').map((text) => {

@@ -63,13 +63,16 @@ const restateLogSchema = z.strictObject({
     possiblyLost: z.array(intervalSchema),
     application: applicationLossSchema.exactOptional(),
   }),
-  /** The LSNs [from, to) that are copied from this history of the record archive into a new loglet, and so are not lost. */
+  /**
+   * The LSNs [from, to) that are copied from this history of the record archive into a new loglet, and so are
+   * not lost.
+   */
   archived: z
     .strictObject({ logletId: z.string(), history: z.number().int(), ...spanSchema.shape })
     .exactOptional(),
   /**
-   * The loglet of filler records in a shortened log. The fillers use up the sequence numbers that other partitions have
-   * already seen.
+   * The loglet of filler records in a shortened log. The fillers use up the sequence numbers that other
+   * partitions have already seen.
    */
   fillers: z.strictObject({ logletId: z.string(), count: positionSchema }).exactOptional(),
   problems: z.array(z.string()),
@@ -78,8 +81,8 @@ const restateLogSchema = z.strictObject({
 });
 
 /**
- * One register as it will be after the rebuild. The plan omits its bytes, because they may contain the secrets of
- * services.
+ * One register as it will be after the rebuild. The plan omits its bytes, because they may contain the
+ * secrets of services.
  */
 const plannedRegisterSchema = z.strictObject({
   key: z.string(),
@@ -96,8 +99,8 @@ const plannedRegisterSchema = z.strictObject({
 const setSurvivorSchema = z.strictObject({ ...survivorShape, registers: z.record(z.string(), version) });
 
 /**
- * The plan for an etcd with a majority. It starts from a survivor's copy, an empty store, or the members that are
- * already serving.
+ * The plan for an etcd with a majority. It starts from a survivor's copy, an empty store, or the members that
+ * are already serving.
  */
 const newEtcdSchema = z.strictObject({
   start: z.enum(['survivor', 'empty', 'running']),
@@ -112,8 +115,8 @@ const newEtcdSchema = z.strictObject({
 export type NewEtcd = Frozen<z.infer<typeof newEtcdSchema>>;
 
 /**
- * The plan of `rebuild-metastore` and `force-new-cluster` for a Restate cluster, whose registers are usable only as a
- * set.
+ * The plan of `rebuild-metastore` and `force-new-cluster` for a Restate cluster, whose registers are usable
+ * only as a set.
  */
 export const registersPlanSchema = z.strictObject({
   ...restateHead,
@@ -140,23 +143,25 @@ export const registersPlanSchema = z.strictObject({
       /** The node is stopped, its part of the lost store is moved aside, and it is started again. */
       setAside: z.boolean(),
       /**
-       * The node is restarted, for example because it leads a partition that skips its records. A new leader then takes
-       * a later epoch.
+       * The node is restarted, for example because it leads a partition that skips its records. A new leader
+       * then takes a later epoch.
        */
       restart: z.literal(true).exactOptional(),
     }),
   ),
   /**
-   * Loglets that have records on fewer nodes than a write quorum, and whose sequencer no reachable node reported. The
-   * cluster can complete such a loglet only in its sequencer's name, so the nodes are asked for the sequencer again
-   * after they have joined.
+   * Loglets that have records on fewer nodes than a write quorum, and whose sequencer no reachable node
+   * reported. The cluster can complete such a loglet only in its sequencer's name, so the nodes are asked for
+   * the sequencer again after they have joined.
    */
   guessedSequencers: z.array(z.string()).min(1).exactOptional(),
-  /** The default features, which are written as a guess. They are compared with stored invocations afterwards. */
+  /**
+   * The default features, which are written as a guess. They are compared with stored invocations afterwards.
+   */
   guessedFeatures: z.array(z.string()).exactOptional(),
   /**
-   * Present if the cluster first runs with some logs held. During that time, `partitions` are started on every
-   * surviving worker.
+   * Present if the cluster first runs with some logs held. During that time, `partitions` are started on
+   * every surviving worker.
    */
   inspection: z
     .strictObject({
@@ -165,15 +170,17 @@ export const registersPlanSchema = z.strictObject({
     })
     .exactOptional(),
   /**
-   * Present if the repository shows that logs were longer than they are on the log-servers. `dataUntil` is the latest
-   * moment for which it has their data.
+   * Present if the repository shows that logs were longer than they are on the log-servers. `dataUntil` is
+   * the latest moment for which it has their data.
    */
   repositoryAhead: z
     .strictObject({ logs: z.array(z.number().int().min(0)), dataUntil: z.number().exactOptional() })
     .exactOptional(),
   /** An interrupted recovery left logs held, and this plan releases them. */
   releasesHeldLogs: z.literal(true).exactOptional(),
-  /** Leader elections that the operator had frozen. They are frozen again once each partition has a leader. */
+  /**
+   * Leader elections that the operator had frozen. They are frozen again once each partition has a leader.
+   */
   frozenElections: z
     .array(z.strictObject({ partitionId: z.number().int().min(0), reason: z.string() }))
     .exactOptional(),
@@ -196,12 +203,13 @@ export const registersPlanSchema = z.strictObject({
     partitions: z.number().int().min(1).exactOptional(),
     nodes: z.array(z.strictObject({ name: z.string(), id: z.number().int().min(1) })),
     /**
-     * Unknown versions and epochs start at this time in seconds, which puts them above those of every earlier recovery.
+     * Unknown versions and epochs start at this time in seconds, which puts them above those of every earlier
+     * recovery.
      */
     plannedAt: z.number().int().min(0).exactOptional(),
     /**
-     * If present, the cluster continues without its unreachable nodes. It lists the nodes that were declared lost by
-     * name.
+     * If present, the cluster continues without its unreachable nodes. It lists the nodes that were declared
+     * lost by name.
      */
     lost: z.array(z.string()).exactOptional(),
   }),
@@ -223,7 +231,10 @@ export const restateLogResultSchema = z.object({
 });
 export type RestateLogResult = Frozen<z.infer<typeof restateLogResultSchema>>;
 
-/** Whether other partitions accept the messages of a partition that was rolled back. `accepted late`: only after more fillers. */
+/**
+ * Whether other partitions accept the messages of a partition that was rolled back. `accepted late`: only
+ * after more fillers.
+ */
 const messageCheckSchema = z.object({
   logId: logIdSchema,
   state: z.enum(['accepted', 'accepted late', 'dropped', 'unknown']),
@@ -242,7 +253,9 @@ export type StuckInvocation = Frozen<z.infer<typeof stuckInvocationSchema>>;
 export const featuresStepSchema = z.enum(['confirmed', 'corrected', 'no evidence', 'unchecked']);
 export type FeatureCheck = z.infer<typeof featuresStepSchema>;
 
-/** The state of the application after a recovery. A field is absent if the recovery had no reason to check it. */
+/**
+ * The state of the application after a recovery. A field is absent if the recovery had no reason to check it.
+ */
 export const applicationResultSchema = z.object({
   features: featuresStepSchema.exactOptional(),
   messages: z.array(messageCheckSchema).exactOptional(),

@@ -47,13 +47,15 @@ export interface RegistersApplied extends ApplicationResult {
 const ELECTION_MS = 20_000;
 
 /**
- * The steps after the registers are written: wait for the nodes to join, check the guesses, and call every partition.
+ * The steps after the registers are written: wait for the nodes to join, check the guesses, and call every
+ * partition.
  *
- *   - Log-servers report the sequencer of a loglet only after they have joined. A wrong guess blocks a log whose last
- *     records must be completed, and a running node keeps the guess until it is restarted.
- *   - If a partition does not answer, its log records a later leader than the evidence showed, so its epoch is raised
- *     above that leader's.
- *   - Features are guessed only if the services are lost too, so no call is accepted before they are corrected.
+ *   - Log-servers report the sequencer of a loglet only after they have joined. A wrong guess blocks a log
+ *     whose last records must be completed, and a running node keeps the guess until it is restarted.
+ *   - If a partition does not answer, its log records a later leader than the evidence showed, so its epoch
+ *     is raised above that leader's.
+ *   - Features are guessed only if the services are lost too, so no call is accepted before they are
+ *     corrected.
  */
 export function settleSteps(
   plan: Draft<RegistersPlan>,
@@ -86,7 +88,11 @@ export function settleSteps(
       : [
           corrected.from<RegistersApplyInput>({
             name: 'sequencers',
-            describe: `Ask the nodes that joined which sequencer wrote ${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}. Some of those records are on too few nodes, and log-servers accept the missing copies only under the original sequencer. If the guess was wrong, write the chains again.`,
+            describe:
+              'Ask the nodes that joined which sequencer wrote ' +
+              `${plan.guessedSequencers?.join(', ') ?? 'the segments that were found'}. ` +
+              'Some of those records are on too few nodes, and log-servers accept the missing copies ' +
+              'only under the original sequencer. If the guess was wrong, write the chains again.',
             isNeeded: () => saved.value.plan.guessedSequencers !== undefined,
             run: (input) => correctSequencers(now(input), saved.value.plan.guessedSequencers ?? []),
           }),
@@ -102,7 +108,8 @@ export function settleSteps(
     tails.from({
       name: 'verify',
       describe:
-        'Find the tail of every log, and call every partition as a client would, to check that it answers. A log that a failed reconfiguration left sealed gets a new segment.',
+        'Find the tail of every log, and call every partition as a client would, ' +
+        'to check that it answers. A log that a failed reconfiguration left sealed gets a new segment.',
       // If nodes were given up, the others may have to read entire logs before they can become leaders.
       run: (input) =>
         findTails(
@@ -131,7 +138,8 @@ export function settleSteps(
           features.from<RegistersApplyInput>({
             name: 'check the features',
             describe:
-              'Compare the features with the invocations that the partitions have stored, and correct them if they differ.',
+              'Compare the features with the invocations that the partitions have stored, ' +
+              'and correct them if they differ.',
             isNeeded: () => failed().length === 0 && saved.value.plan.guessedFeatures !== undefined,
             run: (input) => checkFeatures(now(input)),
           }),
@@ -145,7 +153,10 @@ export function settleSteps(
         ]),
     plan.frozenElections && {
       name: 'freeze elections',
-      describe: `Freeze the leader election of partition ${plan.frozenElections.map(({ partitionId }) => partitionId).join(', ')} again. It is unfrozen until then, so that a leader can be elected.`,
+      describe:
+        'Freeze the leader election of partition ' +
+        `${plan.frozenElections.map(({ partitionId }) => partitionId).join(', ')} again. ` +
+        'It is unfrozen until then, so that a leader can be elected.',
       run: (input) => freezeElections(input, saved.value.plan.frozenElections ?? []),
     },
     ...application.steps,
@@ -182,16 +193,17 @@ function fillerMs({ logs }: RegistersPlan): number {
 }
 
 /**
- * Raises the epochs of the unverified partitions. A surviving node reports only the last leaders that it heard of.
- * Nodes that were started can learn of later leaders from the logs after joining, and their partitions then follow
- * those leaders. Returns the nodes that still use a superseded epoch and must be restarted.
+ * Raises the epochs of the unverified partitions. A surviving node reports only the last leaders that it
+ * heard of. Nodes that were started can learn of later leaders from the logs after joining, and their
+ * partitions then follow those leaders. Returns the nodes that still use a superseded epoch and must be
+ * restarted.
  */
 async function raiseEpochs(input: SavedInput, unverified: readonly number[]): Promise<string[]> {
   const { deps, extra, clock, plan: written } = input;
   // The lost nodes have been given up by now, so the remaining nodes form an ordinary cluster.
   const { lost: _, ...rest } = extra.stated;
-  // Use the current time. If versions were raised again from the time of the plan, they would run ahead of the clock,
-  // and the next recovery would choose lower ones.
+  // Use the current time. If versions were raised again from the time of the plan, they would run ahead of
+  // the clock, and the next recovery would choose lower ones.
   const stated = { ...rest, plannedAt: Math.floor(clock.now() / 1_000) };
   const observed = await observeRestate(deps, { ...extra, stated });
   const observation = { ...observed, evidence: { ...observed.evidence, unverified } };

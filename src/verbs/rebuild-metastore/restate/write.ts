@@ -26,9 +26,9 @@ import { hasFillers, type RegistersPlan } from './schema.ts';
 type WriteStep = Step<RegistersApplyInput>;
 
 /**
- * Prepares the metadata store to be filled. If a built-in store is lost, the surviving nodes' parts of it are moved
- * aside first, because a store revived from one of them would be a second control plane. An etcd must be reachable at
- * every address, because a node that cannot reach an address stops and loses its cache.
+ * Prepares the metadata store to be filled. If a built-in store is lost, the surviving nodes' parts of it are
+ * moved aside first, because a store revived from one of them would be a second control plane. An etcd must
+ * be reachable at every address, because a node that cannot reach an address stops and loses its cache.
  */
 export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
   if (plan.store.kind === 'etcd')
@@ -50,7 +50,8 @@ export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
           `set aside ${name}`,
           `Stop ${name}, copy its part of the lost store, and move that part aside.`,
           async (processControl, node, runId) => {
-            // If nodes are lost, no other node has a copy of this node's state, so this node must shut down cleanly.
+            // If nodes are lost, no other node has a copy of this node's state, so this node must shut down
+            // cleanly.
             await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
             await processControl.setMetadataAside(node, runId);
           },
@@ -85,9 +86,9 @@ interface FillOptions {
 }
 
 /**
- * Writes the saved registers. If a node has written one of them since planning, everything is planned and written
- * again, because a leader that extends its log must not stop a recovery halfway. `saved` then holds the plan that was
- * written.
+ * Writes the saved registers. If a node has written one of them since planning, everything is planned and
+ * written again, because a leader that extends its log must not stop a recovery halfway. `saved` then holds
+ * the plan that was written.
  */
 export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions): WriteStep[] {
   const now = (input: RegistersApplyInput): SavedInput => {
@@ -152,7 +153,10 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
   const { store, registers } = plan;
   const writes = registers.filter(({ action }) => action === 'write');
   if (isProvisioned(plan))
-    return `Provision the store with the original nodes configuration and the nodes' current addresses, then write ${writes.length - 1} more registers.`;
+    return (
+      "Provision the store with the original nodes configuration and the nodes' current addresses, " +
+      `then write ${writes.length - 1} more registers.`
+    );
   const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
   if (writes.length === 0) return 'Every register is already correct.';
   if (registers.every(({ before }) => before === null))
@@ -165,10 +169,10 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
 }
 
 /**
- * Puts the addresses that the waiting nodes advertise into the nodes configuration of a new built-in store. The store
- * admits a second member before that node has recorded its address. With an old address, the store would then lose its
- * majority permanently. The addresses are read now and not at planning time, because a pod that the rebuild has restarted
- * may have moved again.
+ * Puts the addresses that the waiting nodes advertise into the nodes configuration of a new built-in store.
+ * The store admits a second member before that node has recorded its address. With an old address, the store
+ * would then lose its majority permanently. The addresses are read now and not at planning time, because a
+ * pod that the rebuild has restarted may have moved again.
  */
 async function withCurrentAddresses(
   cluster: Pick<RestateCluster, 'observe'>,

@@ -75,7 +75,9 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
       ...plan.descriptors.map((one) =>
         tolerant<Input>({
           name: `loglet ${one.logletId}: give ${one.server} its descriptor again`,
-          describe: `Restore the descriptor of loglet ${one.logletId} on ${one.server}, from ${one.sources.join(', ')}, so that the copy can be used again.`,
+          describe:
+            `Restore the descriptor of loglet ${one.logletId} on ${one.server}, ` +
+            `from ${one.sources.join(', ')}, so that the copy can be used again.`,
           run: ({ cluster }) => giveDescriptor(cluster, one),
         }),
       ),
@@ -98,8 +100,8 @@ function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, Repaired> {
 export const applyRepair = applier(repairSteps);
 
 /**
- * A copy is closed, and therefore sealed, before any entry is added to it. New copies are made from complete ones, and
- * the chain lists them only once they are complete too.
+ * A copy is closed, and therefore sealed, before any entry is added to it. New copies are made from complete
+ * ones, and the chain lists them only once they are complete too.
  */
 function logSteps(log: LogRepair): Step<LogInput>[] {
   const { logId, segments } = log;
@@ -108,13 +110,16 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ...segments.flatMap((segment) => [
       segment.close && {
         name: encodeLogStep({ logId, segment: segment.index, action: 'close' }),
-        describe: `Notify ${segment.close.servers.join(', ')} that segment ${segment.index} of log ${logId} ended at ${segment.end}.`,
+        describe:
+          `Notify ${segment.close.servers.join(', ')} that segment ${segment.index} of ` +
+          `log ${logId} ended at ${segment.end}.`,
         run: (input: LogInput) => closeCopies(input, segment),
       },
       ...segment.copies.map((copy) =>
         copyStep(
           encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
-          `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, from ${copy.sources.join(', ')}.`,
+          `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, ` +
+            `from ${copy.sources.join(', ')}.`,
           (input) => repairCopy(input, segment, copy),
         ),
       ),
@@ -128,7 +133,9 @@ function logSteps(log: LogRepair): Step<LogInput>[] {
     ),
     moved.length > 0 && {
       name: encodeLogStep({ logId, action: 'record the copies' }),
-      describe: `Record the new locations of the copies of ${listed(moved)} in the chain of log ${logId}. Appends continue.`,
+      describe:
+        `Record the new locations of the copies of ${listed(moved)} in the chain of log ${logId}. ` +
+        'Appends continue.',
       run: ({ cluster }) => recordCopies(cluster, log),
     },
   );
@@ -170,8 +177,8 @@ async function repairCopy(
   { missing, damaged, sources, stripe, server: target }: CopyRepair,
 ): Promise<Amount> {
   const task = { generation, logletId, target, sources, stripe, pace };
-  // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store that
-  // missed the end of the segment is still unsealed.
+  // Seal the copy first. If no reachable server has the successor, no close record could be built, so a store
+  // that missed the end of the segment is still unsealed.
   await logServers.get(target)?.seal(generation, [logletId]);
   for (const span of damaged) await copyEntries(logServers, task, span);
   if (missing !== undefined) await copyEntries(logServers, task, missing);
@@ -227,7 +234,9 @@ function silentText({ left, replace }: RepairPlan): string[] {
   ];
   if (silent.every((id) => replace.includes(id))) return [];
   return [
-    `  If ${names(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, run \`vlog-dr repair --replace ${silent.join(',')}\` to recreate the copies that ${inflect(silent.length, 'it', 'they')} held on other servers.`,
+    `  If ${names(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, ` +
+      `run \`vlog-dr repair --replace ${silent.join(',')}\` to recreate the copies that ` +
+      `${inflect(silent.length, 'it', 'they')} held on other servers.`,
   ];
 }
 
@@ -247,11 +256,17 @@ function leftText(left: RepairPlan['left']): string[] {
     const [first] = group;
     const logs = group.map(({ logId }) => logId);
     if (new Set(logs).size > 1)
-      return `  WARN ${first?.server} has no complete copies of segments of ${logsText(logs)}: ${first?.because}.`;
+      return (
+        `  WARN ${first?.server} has no complete copies of segments of ${logsText(logs)}: ` +
+        `${first?.because}.`
+      );
     const indices = group.slice(0, 6).map((one) => String(one.index));
     const shown = group.length > indices.length ? `${names(indices)}, …` : names(indices);
     const copies = group.length === 1 ? 'copy of segment' : 'copies of segments';
-    return `  WARN ${first?.server} has no complete ${copies} ${shown} of log ${first?.logId}: ${first?.because}.`;
+    return (
+      `  WARN ${first?.server} has no complete ${copies} ${shown} of log ${first?.logId}: ` +
+      `${first?.because}.`
+    );
   });
 }
 

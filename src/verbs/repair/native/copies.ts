@@ -19,8 +19,8 @@ import type { Clock } from '../../../system/ports.ts';
 import type { Delivery, NewCopy, RepairPlan, SegmentRepair } from './schema.ts';
 
 /**
- * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where it
- * stopped. If one segment cannot be copied, the others are still copied.
+ * Fills the new copies on one server. The store tracks its own progress, so an interrupted run resumes where
+ * it stopped. If one segment cannot be copied, the others are still copied.
  */
 export async function deliver(
   { logServers }: Cluster,
@@ -49,7 +49,10 @@ export async function deliver(
   throw new PortError('unavailable', { subject: `copying to ${to}`, message: failed.join('; ') });
 }
 
-/** Compares digests of every byte that the new store reads back with the source. A copy that differs is dropped. */
+/**
+ * Compares digests of every byte that the new store reads back with the source. A copy that differs is
+ * dropped.
+ */
 async function assertEqual(
   servers: Cluster['logServers'],
   generation: Generation,
@@ -65,7 +68,9 @@ async function assertEqual(
   await askAll(servers, [to.serverId], (server) => server.drop(generation, logletId));
   throw new PortError('corrupt', {
     subject: `loglet ${logletId}`,
-    message: `the data read back from ${to.serverId} differs from the data copied to it, so the copy was discarded`,
+    message:
+      `the data read back from ${to.serverId} differs from the data copied to it, ` +
+      'so the copy was discarded',
   });
 }
 
@@ -102,9 +107,9 @@ async function begin(
 }
 
 /**
- * Records all new copies of a log in its chain, in one write. Each store is queried first, because a copy is reliable
- * only if it is complete and still on the store that it was written to. A copy that is already listed stays listed if
- * its server was unreachable during planning, or if it has lost an entry since.
+ * Records all new copies of a log in its chain, in one write. Each store is queried first, because a copy is
+ * reliable only if it is complete and still on the store that it was written to. A copy that is already
+ * listed stays listed if its server was unreachable during planning, or if it has lost an entry since.
  */
 export async function recordCopies(
   cluster: Cluster,
@@ -189,9 +194,9 @@ interface CopyTask {
 }
 
 /**
- * Copies [from, to) to a sealed copy, holding one chunk in memory at a time. It is idempotent: entries that the target
- * already has are compared, not written. All copies of a loglet hold the same entry at a position, because a single
- * sequencer assigned each position once.
+ * Copies [from, to) to a sealed copy, holding one chunk in memory at a time. It is idempotent: entries that
+ * the target already has are compared, not written. All copies of a loglet hold the same entry at a position,
+ * because a single sequencer assigned each position once.
  */
 export async function copyEntries(
   servers: ReadonlyMap<ServerId, LogServer>,
@@ -229,7 +234,9 @@ export async function copyEntries(
 function refused({ logletId, target }: CopyTask, refusal: Refusal): Error {
   if (refusal.code === 'conflict')
     return new DrError('E_CONTRADICTION', {
-      message: `The entry on ${target} at position ${refusal.position} of loglet ${logletId} differs from the other copies. It was not overwritten.`,
+      message:
+        `The entry on ${target} at position ${refusal.position} of loglet ${logletId} differs ` +
+        'from the other copies. It was not overwritten.',
       hint: '`vlog-dr verify` shows where copies differ.',
       context: { logletId, server: target, position: String(refusal.position) },
     });

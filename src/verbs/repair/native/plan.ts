@@ -25,9 +25,9 @@ interface RepairInput {
 }
 
 /**
- * Plans how to restore all copies of the ended segments (protocol §3: `repair` writes to sealed copies, and never
- * counts toward an acknowledgement). It copies only below ends that are final, because entries above an end that may
- * still move must not be replicated. Pure.
+ * Plans how to restore all copies of the ended segments (protocol §3: `repair` writes to sealed copies, and
+ * never counts toward an acknowledgement). It copies only below ends that are final, because entries above an
+ * end that may still move must not be replicated. Pure.
  */
 export function draftRepair(input: RepairInput): Draft<RepairPlan> {
   const { cluster, observed, replace = [], bandwidthMiB } = input;
@@ -81,8 +81,8 @@ function planSegment(segment: Redundancy, register: Chain): SegmentRepair[] {
   const { info, end, live, completions, record } = segment;
   const { index, logletId } = info;
   const inRegister = findSegment(register, logletId);
-  // A copy that knows of committed entries beyond the end refuses the close record, unless an operator accepted their
-  // loss.
+  // A copy that knows of committed entries beyond the end refuses the close record, unless an operator
+  // accepted their loss.
   const unaware = live
     .filter(({ state }) => state.close === undefined && (record?.lossAccepted || state.knownCommitted <= end))
     .map((copy) => copy.serverId);
@@ -123,8 +123,8 @@ function sameStores(a: readonly NodesetMember[], b: readonly NodesetMember[]): b
 }
 
 /**
- * Explains why a segment will still lack copies after the repair. Returns nothing if later copies make up for the
- * missing members.
+ * Explains why a segment will still lack copies after the repair. Returns nothing if later copies make up for
+ * the missing members.
  */
 function explainShortfall({ logId }: LogState, segment: Redundancy, state: ClusterState): RepairPlan['left'] {
   const { info, end, live, short } = segment;

@@ -37,8 +37,8 @@ const newCopySchema = z.strictObject({
   /** The first position of the copy. Earlier entries were trimmed. */
   from: positionSchema,
   /**
-   * The end according to the chain. A source may have recorded a different end, from a successor that a recovery left
-   * out.
+   * The end according to the chain. A source may have recorded a different end, from a successor that a
+   * recovery left out.
    */
   close: closeRecordSchema,
   /** Entries that no server has and whose loss an operator accepted. The copy skips them. */
@@ -46,7 +46,9 @@ const newCopySchema = z.strictObject({
   sources: z.array(serverIdSchema),
 });
 
-/** A copy that is unusable because its descriptor is damaged. The repair gives it the same descriptor again. */
+/**
+ * A copy that is unusable because its descriptor is damaged. The repair gives it the same descriptor again.
+ */
 const damagedDescriptorSchema = z.strictObject({
   server: serverIdSchema,
   logletId: logletIdSchema,
@@ -63,7 +65,9 @@ export const repairPlanSchema = z.strictObject({
   replace: z.array(serverIdSchema),
   /** The maximum copy rate, in MiB per second. */
   bandwidthMiB: z.number().positive().exactOptional(),
-  /** Descriptors are repaired first, in a plan of their own, because less may have to be copied afterwards. */
+  /**
+   * Descriptors are repaired first, in a plan of their own, because less may have to be copied afterwards.
+   */
   descriptors: z.array(damagedDescriptorSchema),
   logs: z.array(
     z.strictObject({
@@ -128,7 +132,8 @@ export type Repaired = Frozen<z.infer<typeof repairedSchema>>;
 export const repairResultSchema = plannedResult(repairPlanSchema.shape, { result: repairedSchema });
 
 /**
- * Removes trimmed entries from the planned work. A log may be trimmed during the hours that other logs take to copy.
+ * Removes trimmed entries from the planned work. A log may be trimmed during the hours that other logs take
+ * to copy.
  */
 export function untrimmed(log: LogRepair, { trimPoint, segments }: Chain): LogRepair {
   const isLeft = ({ logletId, end }: SegmentRepair) =>

@@ -26,12 +26,14 @@ import {
 import { draftCopies, type RestateRepairPlan } from './plan.ts';
 
 const TRIMMING =
-  ' Records that had a copy on a departing node are trimmed once a snapshot covers them, because a new replica would wait forever for a record that is gone. Earlier restore points can then no longer be restored.';
+  ' Records that had a copy on a departing node are trimmed once a snapshot covers them, ' +
+  'because a new replica would wait forever for a record that is gone. ' +
+  'Earlier restore points can then no longer be restored.';
 
 /**
- * Snapshots are taken before any step that moves a partition, because a replica that starts without one reads the log
- * from the beginning and stops at the first missing record. Only restarts come earlier, because a node whose disk has
- * failed cannot take a snapshot.
+ * Snapshots are taken before any step that moves a partition, because a replica that starts without one reads
+ * the log from the beginning and stops at the first missing record. Only restarts come earlier, because a
+ * node whose disk has failed cannot take a snapshot.
  */
 function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, readonly CopiesResult[]> {
   const { replace, gone, partitions, snapshots, replication, skipsCopies } = plan;
@@ -52,14 +54,17 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
         node.setAside &&
           setDataAsideStep(
             node,
-            `Move all data of ${node.name} aside, without deleting it. Restate refuses a directory that belongs to another node id.`,
+            `Move all data of ${node.name} aside, without deleting it. ` +
+              'Restate refuses a directory that belongs to another node id.',
           ),
         startStep(node),
         joinStoreStep(node),
       ]),
       !skipsCopies && {
         name: 'replication',
-        describe: `Set the replication of logs and partitions to ${formatReplication(replication)}. Restate makes the copies.`,
+        describe:
+          `Set the replication of logs and partitions to ${formatReplication(replication)}. ` +
+          'Restate makes the copies.',
         run: (input) =>
           keepTrying(input, () =>
             input.deps.cluster.setReplication({ log: replication, partition: replication }),
@@ -69,7 +74,9 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
       !skipsCopies &&
         copies.from({
           name: 'await the copies',
-          describe: `Wait until every log and every partition has its copies. A log that still depends on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
+          describe:
+            'Wait until every log and every partition has its copies. ' +
+            `A log that still depends on a departing node gets a new segment.${snapshots ? TRIMMING : ''}`,
           run: awaitCopies,
         }),
       ...drain.flatMap((node) => [node.isStoreMember && forgetStep(node), stopStep(node)]),
@@ -80,8 +87,8 @@ function repairSteps(plan: Draft<RestateRepairPlan>): Procedure<RepairInput, rea
 }
 
 /**
- * Restate discards a snapshot that is no newer than the last one, even if that one is damaged. A no-op call advances
- * the log, so that the new snapshot is newer.
+ * Restate discards a snapshot that is no newer than the last one, even if that one is damaged. A no-op call
+ * advances the log, so that the new snapshot is newer.
  */
 function snapshotStep(partitionId: number, advancesLog: boolean): Step<RepairInput> {
   return {
@@ -103,12 +110,14 @@ function describeResult(plan: RestateRepairPlan, copies: readonly CopiesResult[]
   return listOf(
     started.length > 0 && `Started and joined: ${started.join(', ')}.`,
     removed.length > 0 &&
-      `Removed from the cluster: ${removed.join(', ')}. A node can join under such a name only with an empty directory. If none will, delete it from the configuration.`,
+      `Removed from the cluster: ${removed.join(', ')}. A node can join under such a name only ` +
+        'with an empty directory. If none will, delete it from the configuration.',
     plan.skipsCopies &&
       plan.replace.length > 0 &&
       'Too few nodes are left for the copies. Start more nodes, and run `vlog-dr repair` again.',
     !plan.skipsCopies &&
-      `${copies.length - short.length} of ${copies.length} partitions and their logs have ${formatReplication(plan.replication)}.`,
+      `${copies.length - short.length} of ${copies.length} partitions and their logs ` +
+        `have ${formatReplication(plan.replication)}.`,
     ...short.map(({ partition, problems }) => `  WARN partition ${partition}: ${problems.join(' ')}`),
   ).join('\n');
 }

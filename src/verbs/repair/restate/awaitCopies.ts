@@ -19,8 +19,8 @@ import type { RepairInput } from './nodeSteps.ts';
 import { type CopiesState, findStalled, observeCopies } from './observe.ts';
 
 /**
- * A large state takes a long time to copy. The cluster keeps working meanwhile, and finishes the copy by itself if this
- * timeout expires.
+ * A large state takes a long time to copy. The cluster keeps working meanwhile, and finishes the copy by
+ * itself if this timeout expires.
  */
 const COPIES_MS = 5 * 60_000;
 const POLL_MS = 250;
@@ -29,8 +29,9 @@ const TRIMS = 5;
 const CHANGE_AGAIN_MS = 1_000;
 
 /**
- * Waits for Restate to make the copies. Restate does not re-replicate old records, so a replica that reads a log can
- * get stuck at a record that is gone. The replica restarts from a snapshot only once that record is trimmed.
+ * Waits for Restate to make the copies. Restate does not re-replicate old records, so a replica that reads a
+ * log can get stuck at a record that is gone. The replica restarts from a snapshot only once that record is
+ * trimmed.
  */
 export async function awaitCopies(input: RepairInput): Promise<readonly CopiesResult[]> {
   const { plan, deps, clock } = input;
@@ -82,15 +83,17 @@ function assertDrained(state: CopiesState, copies: readonly CopiesResult[]): voi
   ]);
   if (needed.size === 0) return;
   throw new DrError('E_STILL_NEEDED', {
-    message: `Partition ${[...needed].join(', ')} does not yet have all its copies on the remaining nodes. No node was stopped or removed.`,
+    message:
+      `Partition ${[...needed].join(', ')} does not yet have all its copies on the remaining nodes. ` +
+      'No node was stopped or removed.',
     hint: 'Run `vlog-dr assess`, and resume the run when the copies are complete.',
   });
 }
 
 /**
- * Restate's trim stops at the first segment that has too few log-servers left, and never reaches the later ones. So we
- * do its last step ourselves and drop the segments from the chain. Readers treat everything below the first segment as
- * trimmed.
+ * Restate's trim stops at the first segment that has too few log-servers left, and never reaches the later
+ * ones. So we do its last step ourselves and drop the segments from the chain. Readers treat everything below
+ * the first segment as trimmed.
  */
 async function dropFromChains(
   cluster: RestateCluster,
@@ -108,8 +111,8 @@ async function dropFromChains(
 }
 
 /**
- * Extends the logs, and stops at the first failure because the metadata store may be down. Returns the reason for each
- * log that got no new segment.
+ * Extends the logs, and stops at the first failure because the metadata store may be down. Returns the reason
+ * for each log that got no new segment.
  */
 async function extend(
   cluster: RestateCluster,

@@ -74,7 +74,10 @@ export function withoutNodes(state: CopiesState, nodes: readonly { readonly id: 
   };
 }
 
-/** A log with sealed segments that depend on a node that was given up. Restate does not re-replicate old records. */
+/**
+ * A log with sealed segments that depend on a node that was given up. Restate does not re-replicate old
+ * records.
+ */
 export interface ThinLog {
   readonly logId: number;
   /** The first LSN after the last of these segments. */
@@ -84,8 +87,8 @@ export interface ThinLog {
 }
 
 /**
- * `covered` holds the LSNs that this run's snapshots are known to cover. It is needed because the replicas report only
- * the oldest snapshot that Restate retains, which can lag for a long time.
+ * `covered` holds the LSNs that this run's snapshots are known to cover. It is needed because the replicas
+ * report only the oldest snapshot that Restate retains, which can lag for a long time.
  */
 export function thinLogs(
   { chains, nodes, replicas }: CopiesState,
@@ -103,8 +106,8 @@ export function thinLogs(
 }
 
 /**
- * Returns the chains of these logs without their thin segments (see `ThinLog`). A log is left out if its snapshot does
- * not cover every record of those segments.
+ * Returns the chains of these logs without their thin segments (see `ThinLog`). A log is left out if its
+ * snapshot does not cover every record of those segments.
  */
 export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<number, Segment[]> {
   return new Map(
@@ -117,8 +120,9 @@ export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<num
 }
 
 /**
- * Plans new segments for logs that depend on a node that was given up, or that have the wrong replication. Restate may
- * move such logs itself, but never to fewer nodes, and not at all without a leader or with `disable-auto-improvement`.
+ * Plans new segments for logs that depend on a node that was given up, or that have the wrong replication.
+ * Restate may move such logs itself, but never to fewer nodes, and not at all without a leader or with
+ * `disable-auto-improvement`.
  */
 export function newSegments(state: CopiesState, replication: Replication): ExtendRequest[] {
   const { chains, nodes, answering } = state;
@@ -131,7 +135,8 @@ export function newSegments(state: CopiesState, replication: Replication): Exten
     const [last, end] = [segments.findLast(isReplicated), segments.at(-1)];
     const isClosed = end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent);
     if (last === undefined || isClosed || whyMove(last, state, replication) === undefined) return [];
-    // Each log starts at a different spare node, to spread the load. The minimum size is the one that Restate uses.
+    // Each log starts at a different spare node, to spread the load. The minimum size is the one that Restate
+    // uses.
     const spare = here.filter((id) => !last.nodeset.includes(id));
     const rotated = [...spare.splice(logId % spare.length), ...spare];
     const size = Math.max(last.nodeset.length, 2 * copiesIn(replication) - 1);
@@ -149,7 +154,10 @@ function whyMove(last: Loglet, { nodes }: CopiesState, replication: Replication)
   return `Its log still has the replication ${formatReplication(last.replication)}.`;
 }
 
-/** Lists the logs in which some records may be neither on the running nodes nor covered by a snapshot taken now. */
+/**
+ * Lists the logs in which some records may be neither on the running nodes nor covered by a snapshot taken
+ * now.
+ */
 export function listLogsAtRisk(state: CopiesState): number[] {
   return [...state.chains.logs]
     .filter(([logId, segments]) => !isHeld(unapplied(logId, segments, state), state))
@@ -174,7 +182,10 @@ function unapplied(logId: number, segments: readonly Segment[], state: CopiesSta
   return segments.filter((_, at) => (segments[at + 1]?.base ?? applied + 2n) > applied + 1n);
 }
 
-/** Whether the running nodes have every record. A node that was disabled or removed since may have held the only copy of some. */
+/**
+ * Whether the running nodes have every record. A node that was disabled or removed since may have held the
+ * only copy of some.
+ */
 function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesState): boolean {
   const here = new Set([...answering].map(toServerId));
   return segments.filter(isReplicated).every(({ replication, nodeset }) => {

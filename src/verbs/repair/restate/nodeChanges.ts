@@ -45,8 +45,8 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
   // A node that was removed earlier is known only to the configuration.
   const removed = locations.filter(({ name }) => nodes.every((node) => node.name !== name));
   const rejoining = [
-    // A node that found its log-store empty needs no new directory. It may also rejoin by itself before an operator has
-    // moved the old directory aside.
+    // A node that found its log-store empty needs no new directory. It may also rejoin by itself before an
+    // operator has moved the old directory aside.
     ...find(rejoin).map((node) => ({
       ...locate(node),
       setAside: controlledBy === 'tool' || node.storageState !== 'data-loss',
@@ -78,13 +78,15 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
       .filter(({ id }) => state.signsOfLife?.some(({ nodeId }) => nodeId === id))
       .map(
         ({ name, address }) =>
-          `${name} cannot be restarted, because this machine cannot use ${address} to detect when it has stopped.`,
+          `${name} cannot be restarted, ` +
+          `because this machine cannot use ${address} to detect when it has stopped.`,
       ),
     ...restarted
       .filter(({ storageState }) => storageState === 'disabled' || storageState === 'data-loss')
       .map(
         ({ name, storageState }) =>
-          `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`${storageState === 'data-loss' ? `, or \`--readmit ${name}\` if it still has its data` : ''}.`,
+          `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\`` +
+          `${storageState === 'data-loss' ? `, or \`--readmit ${name}\` if it still has its data` : ''}.`,
       ),
     ...find(readmit).flatMap((node) => objectToReturn(state, node) ?? []),
     ...controlled
@@ -118,7 +120,10 @@ function objectToReturn({ directories, cluster }: CopiesState, node: ClusterNode
   return objectToReadmission(node, directories?.get(name) ?? 'it was not read.', BigInt(cluster.id));
 }
 
-/** The reasons why these nodes must not be given up: they are running, or they may hold the only copy of a record. */
+/**
+ * The reasons why these nodes must not be given up: they are running, or they may hold the only copy of a
+ * record.
+ */
 export function objectToLoss(state: CopiesState, lost: readonly ClusterNode[]): string[] {
   const { answering, signsOfLife = [] } = state;
   const reachable = lost.filter(
@@ -134,16 +139,20 @@ export function objectToLoss(state: CopiesState, lost: readonly ClusterNode[]): 
   ];
   if (alive.length > 0 || atRisk.length === 0) return alive;
   return [
-    `Records of log ${atRisk.join(', ')} may exist only on unreachable nodes. \`vlog-dr rebuild-metastore --without-silent\` shows which records would be lost.`,
+    `Records of log ${atRisk.join(', ')} may exist only on unreachable nodes. ` +
+      '`vlog-dr rebuild-metastore --without-silent` shows which records would be lost.',
   ];
 }
 
-/** A partition store can be rebuilt from the whole log, or from a snapshot that a working replica takes first. */
+/**
+ * A partition store can be rebuilt from the whole log, or from a snapshot that a working replica takes first.
+ */
 function findUnrecoverablePartitions(state: CopiesState): string | false {
   // Without a snapshot repository, the plan is refused for every incomplete log anyway.
   const stuck = listIncompleteLogs(state).filter((id) => listWorkingReplicas(state, id).length === 0);
   return (
     stuck.length > 0 &&
-    `Partition ${stuck.join(', ')} has no working replica that could take a snapshot, and its log is incomplete. The partition store that would be set aside may hold its only state.`
+    `Partition ${stuck.join(', ')} has no working replica that could take a snapshot, ` +
+      'and its log is incomplete. The partition store that would be set aside may hold its only state.'
   );
 }

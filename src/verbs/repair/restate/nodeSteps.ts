@@ -32,7 +32,9 @@ export function keepTrying<T>({ clock }: RepairInput, act: () => Promise<T>): Pr
 export function takeOutStep(nodes: readonly NamedNode[]): Step<RepairInput> {
   return {
     name: 'take out',
-    describe: `Permanently remove ${names(nodes.map(({ name }) => name))} from all logs. Other nodes have a copy of every record.`,
+    describe:
+      `Permanently remove ${names(nodes.map(({ name }) => name))} from all logs. ` +
+      'Other nodes have a copy of every record.',
     run: async (input) => {
       await assertStillLost(input, nodes);
       await changeNodes(input, nodes, { storageState: 'disabled' });
@@ -51,7 +53,9 @@ export function drainStep(nodes: readonly NamedNode[]): Step<RepairInput> {
 export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
   return {
     name: `forget ${id}`,
-    describe: `Remove ${name} from the metadata store, where it would otherwise still count towards the majority.`,
+    describe:
+      `Remove ${name} from the metadata store, ` +
+      'where it would otherwise still count towards the majority.',
     run: (input) => keepTrying(input, () => input.deps.cluster.removeFromStore(toNodeId(id))),
   };
 }
@@ -59,7 +63,9 @@ export function forgetStep({ id, name }: NamedNode): Step<RepairInput> {
 export function removeStep(node: NamedNode): Step<RepairInput> {
   return {
     name: `remove ${node.id}`,
-    describe: `Remove ${node.name} (${node.id}) from the cluster. A node with an empty directory can then join under that name.`,
+    describe:
+      `Remove ${node.name} (${node.id}) from the cluster. ` +
+      'A node with an empty directory can then join under that name.',
     run: async (input) => {
       await assertStillLost(input, [node]);
       await patchRegister(input, NODES, (bytes, version) => removeNodes(bytes, version, [toNodeId(node.id)]));
@@ -73,7 +79,9 @@ export function stopStep(node: NodeProcess): Step<RepairInput> {
 
 export function setPartitionsAsideStep(node: NodeProcess): Step<RepairInput> {
   const name = `set aside the partitions of ${node.name}`;
-  const describe = `Move the partition store of ${node.name} aside, without deleting it. The node rebuilds it from snapshots and logs.`;
+  const describe =
+    `Move the partition store of ${node.name} aside, without deleting it. ` +
+    'The node rebuilds it from snapshots and logs.';
   return nodeStep(node, name, describe, (control, place, runId) => control.setPartitionsAside(place, runId));
 }
 
@@ -86,7 +94,9 @@ export function startStep(node: NodeProcess): Step<RepairInput> {
       await input.deps.processControl.start(place);
       if ((await awaitNodesJoined(input, [place], () => true)).length === 0) return;
       throw new DrError('E_UNREACHABLE', {
-        message: `${node.name} was started, but has not joined the cluster. The steps before this one are done.`,
+        message:
+          `${node.name} was started, but has not joined the cluster. ` +
+          'The steps before this one are done.',
         hint: `Read the log of restate-server on ${node.name}, and resume the run.`,
       });
     },
@@ -96,7 +106,9 @@ export function startStep(node: NodeProcess): Step<RepairInput> {
 export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
   return {
     name: `await ${node.name} in the store`,
-    describe: `If ${node.name} has yet to join the built-in metadata store, wait for that. If it does not join, restart it once with its metadata directory moved aside.`,
+    describe:
+      `If ${node.name} has yet to join the built-in metadata store, wait for that. ` +
+      'If it does not join, restart it once with its metadata directory moved aside.',
     run: async (input) => {
       if (!(await staysOutsideStore(input, node))) return;
       await stopStep(node).run(input);
@@ -105,7 +117,9 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
       await startStep(node).run(input);
       if (!(await staysOutsideStore(input, node))) return;
       throw new DrError('E_UNREACHABLE', {
-        message: `${node.name} has joined the cluster, but not its metadata store. The steps before this one are done.`,
+        message:
+          `${node.name} has joined the cluster, but not its metadata store. ` +
+          'The steps before this one are done.',
         hint: `Read the log of restate-server on ${node.name}, and resume the run.`,
       });
     },
@@ -113,8 +127,8 @@ export function joinStoreStep(node: NodeProcess): Step<RepairInput> {
 }
 
 /**
- * Reads the metadata store itself rather than a cache, because the directory of a node that has just become a member
- * must not be moved aside.
+ * Reads the metadata store itself rather than a cache, because the directory of a node that has just become a
+ * member must not be moved aside.
  */
 async function staysOutsideStore(input: RepairInput, { address }: NodeProcess): Promise<boolean> {
   const { cluster } = input.deps;
@@ -174,7 +188,9 @@ async function readDirectory(processControl: NodeControl, name: string): Promise
 export function readmitStep({ id, name }: { readonly id: string; readonly name: string }): Step<RepairInput> {
   return {
     name: `readmit ${id}`,
-    describe: `Check again that the directory of ${name} holds the log-store of ${id}, and set its storage state from data-loss to read-write.`,
+    describe:
+      `Check again that the directory of ${name} holds the log-store of ${id}, ` +
+      'and set its storage state from data-loss to read-write.',
     run: async (input) => {
       const node = { id: toNodeId(id), name };
       const directory = await readDirectory(input.deps.processControl, name);

@@ -41,11 +41,17 @@ export interface CopiesState {
   readonly trimmed?: ReadonlyMap<number, bigint>;
   readonly snapshotDefects?: readonly SnapshotDefect[];
   readonly settings?: readonly NodeSettings[];
-  /** The directories of the nodes that are to be readmitted, by name. A sentence says why one could not be read. */
+  /**
+   * The directories of the nodes that are to be readmitted, by name. A sentence says why one could not be
+   * read.
+   */
   readonly directories?: ReadonlyMap<string, OfflineMarker | string>;
 }
 
-/** Some queries need a reply from every node, so one node that is busy or has just died can fail the whole query. */
+/**
+ * Some queries need a reply from every node, so one node that is busy or has just died can fail the whole
+ * query.
+ */
 const PATIENCE = { forMs: 20_000, everyMs: 500 };
 
 /** Observes which copies the logs and partitions have, and which they should have. Changes nothing. */
@@ -69,7 +75,8 @@ export async function observeCopies(
   const { nodes, chains, table } = decodeSet('store', 'the store', registers).set;
   if (nodes === undefined || chains === undefined || table === undefined)
     throw storeUnavailable('it has no intact chains');
-  // A node that has lost its data holds no copy. It is visible for a moment whenever it is restarted, and then stops itself.
+  // A node that has lost its data holds no copy. It is visible for a moment whenever it is restarted, and
+  // then stops itself.
   const hasData = (id: number): boolean =>
     nodes.nodes.some((node) => node.id === id && node.storageState !== 'data-loss');
   const joined = listJoined(observed).filter(({ id }) => hasData(id));
@@ -96,8 +103,8 @@ export async function observeCopies(
 }
 
 /**
- * Like `observeCopies`, but also finds copies that exist and do not work. This takes ten seconds if a replica is
- * stalled.
+ * Like `observeCopies`, but also finds copies that exist and do not work. This takes ten seconds if a replica
+ * is stalled.
  */
 export async function examineCopies(context: RestateContext): Promise<CopiesState> {
   const { cluster, partitionSnapshots: repository } = context.deps;

@@ -18,7 +18,8 @@ const nodeSchema = z.strictObject({ id: serverIdSchema, name: z.string() });
 const processSchema = z.strictObject({ name: z.string(), address: z.string() });
 
 /**
- * `repair` for Restate: restores the required number of working copies of logs and partitions, on the existing nodes.
+ * `repair` for Restate: restores the required number of working copies of logs and partitions, on the
+ * existing nodes.
  */
 export const restateRepairPlanSchema = z.strictObject({
   ...restateHead,
@@ -45,7 +46,9 @@ export const restateRepairPlanSchema = z.strictObject({
   restart: z.array(processSchema).exactOptional(),
   /** Nodes that are restarted without their partition stores. */
   resetPartitions: z.array(processSchema).exactOptional(),
-  /** The plan changes only nodes, because nothing else was requested or too few nodes are left for the copies. */
+  /**
+   * The plan changes only nodes, because nothing else was requested or too few nodes are left for the copies.
+   */
   skipsCopies: z.literal(true).exactOptional(),
 });
 export type RestateRepairPlan = Frozen<z.infer<typeof restateRepairPlanSchema>>;
@@ -96,15 +99,21 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ...(isDone || (!fits && !skipsCopies) ? failed.map(describeFailedStorage) : []),
     !fits &&
       !skipsCopies &&
-      `${holders.map(({ name }) => name).join(', ') || 'No node'} cannot hold ${formatReplication(replication)}. Start more nodes, with new names and empty directories, or ask for fewer copies: \`--replication\`. To reuse the name of a lost node, pass it to \`--rejoin\`.`,
+      `${holders.map(({ name }) => name).join(', ') || 'No node'} cannot hold ` +
+        `${formatReplication(replication)}. Start more nodes, with new names and empty directories, or ask ` +
+        'for fewer copies: `--replication`. To reuse the name of a lost node, pass it to `--rejoin`.',
     !isDone &&
       !skipsCopies &&
       snapshots !== 'configured' &&
       incomplete.length > 0 &&
-      `A new replica has to read the whole log of its partition, and records of log ${incomplete.join(', ')} are trimmed or would be lost. Set \`worker.snapshots.destination\` in the configuration of every node, and restart the nodes one at a time. New replicas then start from a snapshot.`,
+      'A new replica has to read the whole log of its partition, ' +
+        `and records of log ${incomplete.join(', ')} are trimmed or would be lost. ` +
+        'Set `worker.snapshots.destination` in the configuration of every node, ' +
+        'and restart the nodes one at a time. New replicas then start from a snapshot.',
     snapshots === 'none' &&
       lacksSnapshots &&
-      'The configuration names `partitionSnapshots`, but the nodes have no `worker.snapshots.destination`, so they cannot take snapshots.',
+      'The configuration names `partitionSnapshots`, ' +
+        'but the nodes have no `worker.snapshots.destination`, so they cannot take snapshots.',
   );
   const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: toServerId(id), name }));
   const located = ({ id, name, address }: ClusterNode) => ({ id: toServerId(id), name, address });
@@ -123,7 +132,8 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     given: [],
     assumptions: readmit.map(
       ({ name }) =>
-        `The directory of ${name} is the one that it last ran with, and not an older copy. An older copy lacks records that ${name} acknowledged, and Restate could end a log before them.`,
+        `The directory of ${name} is the one that it last ran with, and not an older copy. ` +
+        `An older copy lacks records that ${name} acknowledged, and Restate could end a log before them.`,
     ),
     replication,
     changesSettings,
@@ -141,7 +151,9 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
   };
 }
 
-/** Chooses the highest replication that the cluster has had or that its nodes' configuration files specify. */
+/**
+ * Chooses the highest replication that the cluster has had or that its nodes' configuration files specify.
+ */
 function chooseReplication({ chains, table, nodes, answering, settings = [] }: CopiesState): Replication {
   const before = mostCopies(chains, table);
   const configured = configuredReplication(
@@ -184,5 +196,8 @@ function listFutureHolders(
 }
 
 function describeFailedStorage({ name }: ClusterNode): string {
-  return `${name} has stopped storing records after a write error. Fix its disk and add \`--restart ${name}\`, or give it up with \`--remove ${name}\`.`;
+  return (
+    `${name} has stopped storing records after a write error. ` +
+    `Fix its disk and add \`--restart ${name}\`, or give it up with \`--remove ${name}\`.`
+  );
 }

@@ -50,8 +50,8 @@ interface Moment {
 }
 
 /**
- * Creates a restore point. If the process is killed at any stage, it leaves only entries that the next backup needs
- * anyway.
+ * Creates a restore point. If the process is killed at any stage, it leaves only entries that the next backup
+ * needs anyway.
  *
  *   1. Find a moment at which all logs are provably paused. The logs have resumed by the time it is proven.
  *   2. Back up the entries before that moment.
@@ -69,7 +69,9 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
   const conflict = copied.find(({ problem }) => problem?.code === 'E_CONTRADICTION');
   if (conflict?.problem !== undefined)
     throw new DrError('E_CONTRADICTION', {
-      message: `No restore point was created, because log ${conflict.logId} contradicts its backup. ${conflict.problem.message}`,
+      message:
+        `No restore point was created, because log ${conflict.logId} contradicts its backup. ` +
+        `${conflict.problem.message}`,
     });
   const warnings: string[] = [];
   const logs: NativePoint['logs'][number][] = [];
@@ -81,7 +83,8 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
       throw notHeld(logId, copied.find((one) => one.logId === logId)?.problem?.message);
     if (hole !== undefined)
       warnings.push(
-        `Log ${logId} begins at ${held.from} in this restore point: an operator gave up entries before that position.`,
+        `Log ${logId} begins at ${held.from} in this restore point: ` +
+          'an operator gave up entries before that position.',
       );
     const { generation, version } = chain;
     logs.push({ logId, end, from: held.from, chain: { generation, version }, segments: held.segments });
@@ -101,7 +104,10 @@ export async function createNativePoint(deps: PointDeps, name?: string): Promise
   return { point, tries, warnings };
 }
 
-/** A log whose register was lost would be missing from the point, and operators usually restore the newest point. */
+/**
+ * A log whose register was lost would be missing from the point, and operators usually restore the newest
+ * point.
+ */
 function assertAllRegisters({ registers, servers }: Observation): void {
   const known = new Set(registers.map(({ logId }) => logId));
   const lost = new Set(
@@ -111,7 +117,9 @@ function assertAllRegisters({ registers, servers }: Observation): void {
   );
   if (lost.size === 0) return;
   throw new DrError('E_METASTORE_LOST', {
-    message: `No restore point was created: the MetaStore has no chain of ${logsText([...lost])}, although servers hold their entries. No entry was changed.`,
+    message:
+      `No restore point was created: the MetaStore has no chain of ${logsText([...lost])}, ` +
+      'although servers hold their entries. No entry was changed.',
   });
 }
 
@@ -129,7 +137,9 @@ async function untilShown(cluster: Cluster): Promise<Moment> {
     if (tries === MOST_TRIES) {
       stage.failed(cut.because);
       throw new DrError('E_NO_INSTANT', {
-        message: `No restore point was created: in ${tries} attempts, no moment was found at which all logs were provably paused (${cut.because}). All logs accept appends; no entry was changed.`,
+        message:
+          `No restore point was created: in ${tries} attempts, no moment was found at which all logs ` +
+          `were provably paused (${cut.because}). All logs accept appends; no entry was changed.`,
       });
     }
     stage.update(`retrying: ${cut.because}`);
@@ -164,8 +174,8 @@ async function heldBefore(archive: LogArchive, chain: Chain, end: Position): Pro
 }
 
 /**
- * Returns the manifest of the whole segment if there is one. Otherwise it writes a partial manifest for the point,
- * because the last segment of a log has no end yet.
+ * Returns the manifest of the whole segment if there is one. Otherwise it writes a partial manifest for the
+ * point, because the last segment of a log has no end yet.
  */
 async function ensureManifest(
   archive: LogArchive,
@@ -183,7 +193,9 @@ async function ensureManifest(
 
 function notHeld(logId: LogId, problem = 'Its entries are not in the repository.'): DrError {
   return new DrError('E_UNREACHABLE', {
-    message: `No restore point was created: not all entries of log ${logId} could be copied. ${problem} All logs accept appends; no entry was changed.`,
+    message:
+      `No restore point was created: not all entries of log ${logId} could be copied. ` +
+      `${problem} All logs accept appends; no entry was changed.`,
     hint: `\`vlog-dr backup --data --log ${logId}\` shows what is missing.`,
   });
 }
@@ -194,13 +206,14 @@ const LONGEST_PAUSE_MS = 1_500;
 /**
  * Pauses all logs at one instant (protocol §10):
  *
- *   1. Pause the sequencers of all logs, with one request to each server. The instant is when the last one replies.
- *   2. Resume them. Each reports whether it stayed paused until then. If this process is killed first, the pauses
- *      expire by themselves.
+ *   1. Pause the sequencers of all logs, with one request to each server. The instant is when the last one
+ *      replies.
+ *   2. Resume them. Each reports whether it stayed paused until then. If this process is killed first, the
+ *      pauses expire by themselves.
  *   3. Read all registers, to check whether any log had continued in another loglet by then.
  *
- * `refused` holds the loglets that refused to pause in the previous attempt. Their logs are reconfigured first, as they
- * would be on their next append.
+ * `refused` holds the loglets that refused to pause in the previous attempt. Their logs are reconfigured
+ * first, as they would be on their next append.
  */
 export async function pauseLogs(cluster: Cluster, refused: ReadonlySet<LogletId> = new Set()) {
   const chains = await withSequencers(cluster, refused);
@@ -210,7 +223,9 @@ export async function pauseLogs(cluster: Cluster, refused: ReadonlySet<LogletId>
   return { cut: findCut(paused, after), ...barrier };
 }
 
-/** Returns all chains, after reconfiguring each log that has no running sequencer or that refused to pause. */
+/**
+ * Returns all chains, after reconfiguring each log that has no running sequencer or that refused to pause.
+ */
 async function withSequencers(cluster: Cluster, refused: ReadonlySet<LogletId>): Promise<Chain[]> {
   const [registers, live] = await Promise.all([
     readRegisters(cluster),

@@ -38,9 +38,10 @@ interface CreateRequest {
 }
 
 /**
- * Records one consistent moment of a Restate cluster in the repository. The snapshots are copied before the logs are
- * paused, and the records between them and the point afterwards, so the pause does not depend on the size of the data.
- * Every later copy of the volumes also contains the records, because sealed segments do not change.
+ * Records one consistent moment of a Restate cluster in the repository. The snapshots are copied before the
+ * logs are paused, and the records between them and the point afterwards, so the pause does not depend on the
+ * size of the data. Every later copy of the volumes also contains the records, because sealed segments do not
+ * change.
  */
 export async function createRestatePoint(deps: BarrierDeps, request: CreateRequest): Promise<PointCreated> {
   const { points, backups, expected, id, name, writtenBy } = request;
@@ -48,7 +49,9 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   const { owner, source, because } = taken;
   if (source !== 'store')
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The metadata store cannot be read (${because}). No log was sealed, and no restore point was written.`,
+      message:
+        `The metadata store cannot be read (${because}). ` +
+        'No log was sealed, and no restore point was written.',
       hint: 'Run `vlog-dr assess`.',
     });
   const { cluster } = deps;
@@ -127,8 +130,8 @@ async function assertAdminReachable({ cluster }: BarrierDeps): Promise<void> {
 }
 
 /**
- * Finds the newest snapshot of each partition before the point. The point must record it, because a partition without
- * state starts from Restate's newest snapshot, which at restore time is later than the point.
+ * Finds the newest snapshot of each partition before the point. The point must record it, because a partition
+ * without state starts from Restate's newest snapshot, which at restore time is later than the point.
  */
 async function snapshotsBefore(
   deps: BarrierDeps,
@@ -139,12 +142,16 @@ async function snapshotsBefore(
   if (repository === undefined && retained === 'configured')
     throw new DrError('E_CONFIG', {
       message:
-        'Restate keeps partition snapshots, but the configuration does not give their location. A restored partition would start from the newest snapshot, which is later than the restore point. No log was sealed.',
-      hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, with the same location as `worker.snapshots.destination` in Restate’s configuration.',
+        'Restate keeps partition snapshots, but the configuration does not give their location. ' +
+        'A restored partition would start from the newest snapshot, ' +
+        'which is later than the restore point. No log was sealed.',
+      hint:
+        'Add `partitionSnapshots: {url: s3://bucket/prefix}`, ' +
+        'with the same location as `worker.snapshots.destination` in Restate’s configuration.',
     });
   if (repository === undefined) return { warnings: retained === 'none' ? [] : [UNKNOWN_SNAPSHOTS] };
-  // Take the partitions from the metadata store. Busy nodes report none, and a point that omits them cannot be
-  // restored.
+  // Take the partitions from the metadata store. Busy nodes report none, and a point that omits them cannot
+  // be restored.
   const partitionSnapshots = await Promise.all(
     (table?.partitions ?? []).map(async ({ id: partitionId }) => {
       const newest = await readNewest(repository, partitionId);
@@ -155,7 +162,9 @@ async function snapshotsBefore(
 }
 
 const UNKNOWN_SNAPSHOTS =
-  'No node reports whether Restate keeps partition snapshots (`worker.snapshots.destination`). If it does, add `partitionSnapshots` to the configuration and create another restore point, because partitions restored to this one would start from later snapshots.';
+  'No node reports whether Restate keeps partition snapshots (`worker.snapshots.destination`). ' +
+  'If it does, add `partitionSnapshots` to the configuration and create another restore point, ' +
+  'because partitions restored to this one would start from later snapshots.';
 
 function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configured' | 'none' | 'unknown'> {
   const ask = () => cluster.snapshotRepository();
@@ -163,13 +172,17 @@ function keepsSnapshots({ cluster, clock }: BarrierDeps): Promise<'configured' |
 }
 
 /**
- * A point reuses Restate's newest snapshot unless the snapshot is more than this many records behind its log. Each new
- * snapshot makes Restate prune an old one, and a point that relies on volume copies may still need the old one.
+ * A point reuses Restate's newest snapshot unless the snapshot is more than this many records behind its log.
+ * Each new snapshot makes Restate prune an old one, and a point that relies on volume copies may still need
+ * the old one.
  */
 const REUSE_WITHIN = 50_000n;
 const LOGS_AT_A_TIME = 4;
 
-/** Copies the snapshots before the logs are paused, and returns the function that completes the base afterwards. */
+/**
+ * Copies the snapshots before the logs are paused, and returns the function that completes the base
+ * afterwards.
+ */
 export async function beginPointBase(
   deps: BaseDeps & { readonly clock: ClusterClock },
   fingerprint: bigint,
@@ -215,14 +228,17 @@ async function completeBase(
 }
 
 /**
- * A point without a base can still be restored from copies of the volumes, so a failure to copy becomes a warning.
- * Returns the warning in place of the result.
+ * A point without a base can still be restored from copies of the volumes, so a failure to copy becomes a
+ * warning. Returns the warning in place of the result.
  */
 async function orVolumesOnly<T>(copy: () => Promise<T>): Promise<T | string> {
   try {
     return await copy();
   } catch (error) {
     if (!isPortError(error) && !(error instanceof DrError && error.code !== 'E_INTERRUPTED')) throw error;
-    return `This point can be restored only from copies of the nodes’ volumes, because its data could not be copied into the repository: ${error.message}`;
+    return (
+      'This point can be restored only from copies of the nodes’ volumes, ' +
+      `because its data could not be copied into the repository: ${error.message}`
+    );
   }
 }

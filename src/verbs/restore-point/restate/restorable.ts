@@ -13,33 +13,46 @@ import {
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 
 /**
- * A restore discards the partitions' state, because it is later than the point, and rebuilds it from a snapshot and the log. So a point
- * is restorable only if every record between the snapshot and the point is on the nodes, and stays there.
+ * A restore discards the partitions' state, because it is later than the point, and rebuilds it from a
+ * snapshot and the log. So a point is restorable only if every record between the snapshot and the point is
+ * on the nodes, and stays there.
  */
 
 const SNAPSHOTS_NEEDED =
-  'Set `worker.snapshots.destination` in Restate’s configuration, and the same location as `partitionSnapshots` in the vlog-dr configuration.';
+  'Set `worker.snapshots.destination` in Restate’s configuration, ' +
+  'and the same location as `partitionSnapshots` in the vlog-dr configuration.';
 
-/** Refuses a cluster whose settings discard the records that a point needs. Returns warnings about the other settings. */
+/**
+ * Refuses a cluster whose settings discard the records that a point needs. Returns warnings about the other
+ * settings.
+ */
 export function checkSettings(settings: readonly NodeSettings[], set: FoundSet): string[] {
   const nameOf = ({ nodeId }: NodeSettings) => nodeName(set.nodes?.nodes ?? [], nodeId);
   const inMemory = settings.filter(({ isLogInMemory }) => isLogInMemory).map(nameOf);
   if (inMemory.length > 0)
     throw new DrError('E_NOT_RESTORABLE', {
-      message: `The log-server of ${inMemory.join(', ')} keeps its records in memory only, so a copy of the volume holds none. No restore point was written.`,
+      message:
+        `The log-server of ${inMemory.join(', ')} keeps its records in memory only, ` +
+        'so a copy of the volume holds none. No restore point was written.',
       hint: 'Turn off `log-server.in-memory` in Restate’s configuration.',
     });
   if (trimsWithoutSnapshots(settings, set))
     throw new DrError('E_NOT_RESTORABLE', {
       message:
-        'Restate trims these logs as soon as the partitions have written their state to disk, without waiting for a snapshot. That is its default on a single node. A point would stop being restorable within minutes, so none was written.',
-      hint: `Set \`worker.durability-mode = "balanced"\` in Restate’s configuration. ${SNAPSHOTS_NEEDED} Then restart Restate. A copy of a single node’s volume also works without a restore point: start the node on it.`,
+        'Restate trims these logs as soon as the partitions have written their state to disk, ' +
+        'without waiting for a snapshot. That is its default on a single node. ' +
+        'A point would stop being restorable within minutes, so none was written.',
+      hint:
+        'Set `worker.durability-mode = "balanced"` in Restate’s configuration. ' +
+        `${SNAPSHOTS_NEEDED} Then restart Restate. ` +
+        'A copy of a single node’s volume also works without a restore point: start the node on it.',
     });
   return settings.flatMap((node) =>
     node.logWalDir === undefined
       ? []
       : [
-          `${nameOf(node)} keeps its newest records in ${node.logWalDir}. Copy that directory at the same moment as the node’s volume.`,
+          `${nameOf(node)} keeps its newest records in ${node.logWalDir}. ` +
+            'Copy that directory at the same moment as the node’s volume.',
         ],
   );
 }
@@ -66,7 +79,8 @@ export async function findMissingRecords(cluster: RestateCluster, point: Unwritt
     )?.newest;
     return { logId, from: (snapshot?.lsn ?? 0n) + 1n };
   });
-  // Listing every record is slow on a large log. Apart from trimming, records go missing only if a node loses its data.
+  // Listing every record is slow on a large log. Apart from trimming, records go missing only if a node loses
+  // its data.
   const { nodes, chains } = setOf(point);
   const isIntact = (id: number): boolean =>
     copies.some((copy) => copy.id === toServerId(id)) &&
@@ -81,9 +95,12 @@ export async function findMissingRecords(cluster: RestateCluster, point: Unwritt
 
 export function missingRecordsError(missing: readonly string[], hasSnapshots: boolean): DrError {
   return new DrError('E_NOT_RESTORABLE', {
-    message: `The point could not be restored, because records were trimmed or lost and no snapshot covers them (${missing.join('; ')}). No restore point was written, and all logs accept records again.`,
+    message:
+      'The point could not be restored, because records were trimmed or lost and no snapshot covers them ' +
+      `(${missing.join('; ')}). No restore point was written, and all logs accept records again.`,
     hint: hasSnapshots
-      ? 'Run `vlog-dr assess` to check that every node answers, and check that `partitionSnapshots` is the location of Restate’s snapshots.'
+      ? 'Run `vlog-dr assess` to check that every node answers, ' +
+        'and check that `partitionSnapshots` is the location of Restate’s snapshots.'
       : `${SNAPSHOTS_NEEDED} Then restart the nodes, and create the point again.`,
   });
 }

@@ -27,9 +27,10 @@ import { placeText, sealedText, sealSummary, sealText } from './text.ts';
 /**
  * Seals one loglet by force. The order matters:
  *
- *   - A seal is permanent, and the log can only continue if the MetaStore takes writes. So that is checked first.
- *   - A loss is recorded before anything is built on the tail. Any client that reconfigures, now or after a crash, then starts the
- *     successor where the record says.
+ *   - A seal is permanent, and the log can only continue if the MetaStore takes writes. So that is checked
+ *     first.
+ *   - A loss is recorded before anything is built on the tail. Any client that reconfigures, now or after a
+ *     crash, then starts the successor where the record says.
  */
 function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealStep> {
   const [sealed, completed] = [stepResult(sealStepSchema), stepResult(sealStepSchema)];
@@ -45,7 +46,9 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
         },
       sealed.from({
         name: 'seal',
-        describe: `Seal loglet ${plan.logletId} on ${answering.join(', ') || 'any server that returns'}, so that it accepts no more appends.`,
+        describe:
+          `Seal loglet ${plan.logletId} on ${answering.join(', ') || 'any server that returns'}, ` +
+          'so that it accepts no more appends.',
         run: seal,
       }),
       hasConsent(plan.given, 'accept-loss') && {
@@ -57,7 +60,9 @@ function sealSteps(plan: Draft<SealPlan>): Procedure<Applying<SealPlan>, SealSte
       isLast &&
         completed.from({
           name: 'complete',
-          describe: `Copy missing entries to each server that has a copy, up to the tail (currently ${plan.tail}).`,
+          describe:
+            'Copy missing entries to each server that has a copy, ' +
+            `up to the tail (currently ${plan.tail}).`,
           run: completeTail,
         }),
     ],
@@ -72,14 +77,20 @@ async function prove({ cluster, plan }: Applying<SealPlan>): Promise<void> {
   if (isPortError(failure)) throw metaStoreFailed(failure, 'Nothing was sealed.');
 }
 
-/** Observes the loglet again, and throws if its place in the chain or the generation has changed since planning. */
+/**
+ * Observes the loglet again, and throws if its place in the chain or the generation has changed since
+ * planning.
+ */
 async function observeAgain({ cluster, plan }: Applying<SealPlan>): Promise<SealState> {
   const { logId, logletId } = plan;
   const observed = await observeSeal(cluster, { logId, logletId });
   if (observed.place === plan.place && compareGenerations(observed.chain.generation, plan.generation) === 0)
     return observed;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `When the plan was made, loglet ${logletId} was ${placeText(plan)} of log ${logId}, generation ${plan.generation.number}; now it is ${placeText(observed)}, generation ${observed.chain.generation.number}. Nothing was sealed by this plan.`,
+    message:
+      `When the plan was made, loglet ${logletId} was ${placeText(plan)} of log ${logId}, ` +
+      `generation ${plan.generation.number}; now it is ${placeText(observed)}, ` +
+      `generation ${observed.chain.generation.number}. Nothing was sealed by this plan.`,
   });
 }
 
@@ -98,8 +109,8 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
     const gaps = findGaps(segment, answers, { from: chain.trimPoint, to: tail });
     return { ...base, tail, ...(gaps.length > 0 && { gaps }) };
   };
-  // The chain records the loss, so any client that continues the log starts there, even if the unreachable servers have
-  // returned by then.
+  // The chain records the loss, so any client that continues the log starts there, even if the unreachable
+  // servers have returned by then.
   if (segment.loss !== undefined) return endingAt(segment.loss.from);
   const known = [plan.backedUp ?? 0n, backedUp === 'unknown' ? 0n : backedUp].reduce(
     largest,
@@ -110,11 +121,17 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
       return { ...base, tail: inferred.tail, committed: inferred.committed };
     if (!hasConsent(plan.given, 'accept-loss'))
       throw new DrError('E_PLAN_OUT_OF_DATE', {
-        message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed at ${inferred.tail}, but entries up to ${known} were committed. No entry and no register was changed.`,
+        message:
+          `Loglet ${plan.logletId} of log ${plan.logId} was sealed at ${inferred.tail}, ` +
+          `but entries up to ${known} were committed. No entry and no register was changed.`,
       });
   } else if (!hasConsent(plan.given, 'accept-loss'))
     throw new DrError('E_UNSEALABLE', {
-      message: `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not a seal quorum, so some acknowledged entries may exist only on the unreachable servers. No entry and no register was changed. To resolve this, bring back any of these: ${anyOfText(inferred.wouldSettle)}.`,
+      message:
+        `Loglet ${plan.logletId} of log ${plan.logId} was sealed on ${names(whole)}, which is not ` +
+        'a seal quorum, so some acknowledged entries may exist only on the unreachable servers. ' +
+        'No entry and no register was changed. ' +
+        `To resolve this, bring back any of these: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
     });
   assertNoNewLoss(plan, whole);
@@ -127,7 +144,9 @@ function assertNoNewLoss({ members, logletId }: SealPlan, sealedOn: readonly Ser
   const gone = members.filter(({ id, localTail }) => localTail !== undefined && !sealedOn.includes(id));
   if (gone.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `${names(gone.map(({ id }) => id))} became unreachable after the plan was made, so more may be lost than you accepted. Loglet ${logletId} is sealed on ${names(sealedOn)}; no loss was recorded.`,
+    message:
+      `${names(gone.map(({ id }) => id))} became unreachable after the plan was made, so more may be lost ` +
+      `than you accepted. Loglet ${logletId} is sealed on ${names(sealedOn)}; no loss was recorded.`,
     hint: 'Bring them back and resume the run, or plan again.',
   });
 }
@@ -152,7 +171,9 @@ function assertLast(chain: Chain, { logId, logletId }: SealPlan): Segment {
   const last = lastSegment(chain);
   if (last.logletId === logletId) return last;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Another client has continued log ${logId} after loglet ${logletId}, and determined its end without accepting any loss. Nothing was recorded.`,
+    message:
+      `Another client has continued log ${logId} after loglet ${logletId}, ` +
+      'and determined its end without accepting any loss. Nothing was recorded.',
   });
 }
 
@@ -161,7 +182,9 @@ async function completeTail(input: Applying<SealPlan>): Promise<SealStep> {
   const sealed = await sealLast(logContext(input.cluster, input.plan.logId), chain);
   if (sealed.sealed === 'closed')
     throw new DrError('E_STALE_REGISTER', {
-      message: `Loglet ${input.plan.logletId} was succeeded by ${sealed.successor}, which is not in this chain, so the register is out of date. The loglet was already sealed; nothing else was changed.`,
+      message:
+        `Loglet ${input.plan.logletId} was succeeded by ${sealed.successor}, which is not in this chain, ` +
+        'so the register is out of date. The loglet was already sealed; nothing else was changed.',
     });
   const { tail, committed, whole, underReplicated } = sealed;
   return { tail, committed, whole: [...whole].sort(), underReplicated };

@@ -7,7 +7,10 @@ import type { Position } from '../../../core/ids.ts';
 import { membersOf, ownPart, storedStripes } from '../../../core/stripes.ts';
 import type { TailAnswer } from '../../../core/tail.ts';
 
-/** Positions below the end of a loglet that no reachable member holds. With `stripe`, only those of that stripe. */
+/**
+ * Positions below the end of a loglet that no reachable member holds. With `stripe`, only those of that
+ * stripe.
+ */
 export const gapSchema = z.strictObject({ ...spanSchema.shape, stripe: stripeSchema.exactOptional() });
 export type Gap = Frozen<z.infer<typeof gapSchema>>;
 

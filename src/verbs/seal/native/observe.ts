@@ -22,8 +22,8 @@ interface SealRequest {
 }
 
 /**
- * Observes the loglet without changing anything. If the MetaStore is down, the chain is rebuilt from loglets and
- * caches.
+ * Observes the loglet without changing anything. If the MetaStore is down, the chain is rebuilt from loglets
+ * and caches.
  */
 export async function observeSeal(cluster: Cluster, request: SealRequest): Promise<SealState> {
   const failure = await attempt(() => cluster.metaStore.proveWritable(request.logId));
@@ -56,7 +56,8 @@ async function chainFor(
   try {
     return { chain: await currentRegister(cluster, request.logId), from: 'the register', doubts: [] };
   } catch (error) {
-    // We fall back only if the MetaStore is unreachable. An empty register is a lost one, and needs a rebuild.
+    // We fall back only if the MetaStore is unreachable. An empty register is a lost one, and needs a
+    // rebuild.
     if (isWritable || !(error instanceof DrError) || error.code !== 'E_METASTORE_UNAVAILABLE') throw error;
     return fromEvidence(request.logId, await observe(cluster));
   }
@@ -67,7 +68,9 @@ function fromEvidence(logId: LogId, observation: Observation): Pick<SealState, '
   const rebuilt = reconstructLog(observation, logId, consent);
   if (rebuilt.chain === undefined)
     throw refusal('E_METASTORE_UNAVAILABLE', {
-      message: `The MetaStore is unreachable, and no other source shows which loglet of log ${logId} is the last.`,
+      message:
+        'The MetaStore is unreachable, ' +
+        `and no other source shows which loglet of log ${logId} is the last.`,
     });
   const { segments } = rebuilt.chain;
   // Remove the losses that the rebuild accepted, because the operator has not consented to them.

@@ -45,8 +45,8 @@ export const sealPlanSchema = z.strictObject({
   logId: logIdSchema,
   logletId: logletIdSchema,
   /**
-   * The loglet's place in its log. Only the tail of the last loglet is completed, because the end of an earlier one is
-   * fixed by its successor.
+   * The loglet's place in its log. Only the tail of the last loglet is completed, because the end of an
+   * earlier one is fixed by its successor.
    */
   place: z.enum(['last', 'earlier', 'not in the chain']),
   index: z.number().int().min(0),
@@ -75,14 +75,17 @@ export const sealPlanSchema = z.strictObject({
   lossesUntilUnsealable: z.number().int().min(0).exactOptional(),
   wouldSettle: z.array(z.array(serverIdSchema)),
   /**
-   * The position at which the log would continue if nothing more were appended. Without a seal quorum, this assumes
-   * that the loss is accepted.
+   * The position at which the log would continue if nothing more were appended. Without a seal quorum, this
+   * assumes that the loss is accepted.
    */
   tail: positionSchema,
   committed: positionSchema,
   /** The end of the loglet's entries in the repository, if it holds any. The log never continues below it. */
   backedUp: positionSchema.exactOptional(),
-  /** The positions below `tail` that no reachable member holds. Present only if a loss is, or has to be, accepted. */
+  /**
+   * The positions below `tail` that no reachable member holds. Present only if a loss is, or has to be,
+   * accepted.
+   */
   gaps: z.array(gapSchema).exactOptional(),
 });
 
@@ -241,7 +244,8 @@ function decide(state: SealState, analysis: Analysis, isConsented: boolean): Sea
   // The record of the loss ends the loglet, even if no copy is left to seal.
   if (needsLossRecord(state, analysis)) return state.metaStore.writable && state.canGoOn ? 'apply' : 'refuse';
   if (answers.length === 0) return state.place === 'last' ? 'nothing to do' : 'refuse';
-  // After an accepted loss, the loglet may end above every copy of a stripe. Sealing it again cannot fill that gap.
+  // After an accepted loss, the loglet may end above every copy of a stripe. Sealing it again cannot fill
+  // that gap.
   const reach = (answer: TailAnswer) =>
     segment.loss === undefined ? tail : smallest(tail, peerTail(segment, answers, answer));
   const isWhole = state.place !== 'last' || answers.every((answer) => answer.localTail >= reach(answer));
@@ -258,10 +262,12 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
     segment.loss === undefined && describeUnknownEnd(state, analysis),
     needsLossRecord(state, analysis) &&
       !state.canGoOn &&
-      `Accepting a loss would not help, because too few servers are reachable for the next loglet (${logServerRules(chain.nextRules).map(describeRule).join(', or ')}). Start more servers first.`,
+      'Accepting a loss would not help, because too few servers are reachable for the next loglet ' +
+        `(${logServerRules(chain.nextRules).map(describeRule).join(', or ')}). Start more servers first.`,
     place === 'last' &&
       !metaStore.writable &&
-      `The MetaStore does not accept writes${detail}. Once sealed, the log accepts no appends until the MetaStore is back and the log is reconfigured.`,
+      `The MetaStore does not accept writes${detail}. ` +
+        'Once sealed, the log accepts no appends until the MetaStore is back and the log is reconfigured.',
     needsLossRecord(state, analysis) &&
       !metaStore.writable &&
       consent.acceptLoss.size > 0 &&
@@ -274,11 +280,16 @@ function describeUnknownEnd({ segment, members }: SealState, analysis: Analysis)
   const { sealable, rolledBackTo, tail, wouldSettle } = analysis;
   const loglet = `Loglet ${segment.logletId}`;
   if (rolledBackTo !== undefined)
-    return `${loglet} ends at ${rolledBackTo} on its servers, but entries up to ${tail} were committed. The servers have lost entries, and it is unknown how many more were acknowledged.`;
+    return (
+      `${loglet} ends at ${rolledBackTo} on its servers, but entries up to ${tail} were committed. ` +
+      'The servers have lost entries, and it is unknown how many more were acknowledged.'
+    );
   if (sealable) return undefined;
   return members.some(({ state }) => state === 'silent')
-    ? `${loglet} cannot be sealed, because some acknowledged entries may exist only on unreachable servers. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`
-    : `${loglet} cannot be sealed, because some acknowledged entries may exist only on disks that were lost. To resolve this, bring back the old data of any of these: ${anyOfText(wouldSettle)}.`;
+    ? `${loglet} cannot be sealed, because some acknowledged entries may exist only on unreachable ` +
+        `servers. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`
+    : `${loglet} cannot be sealed, because some acknowledged entries may exist only on disks that were ` +
+        `lost. To resolve this, bring back the old data of any of these: ${anyOfText(wouldSettle)}.`;
 }
 
 function listAssumptions(state: SealState, analysis: Analysis): string[] {
@@ -286,8 +297,10 @@ function listAssumptions(state: SealState, analysis: Analysis): string[] {
   const silent = state.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
   return listOf(
     silent.length > 0 &&
-      `${silent.join(', ')} are permanently cut off. Otherwise they could keep acknowledging entries that this log will never contain.`,
+      `${silent.join(', ')} are permanently cut off. ` +
+        'Otherwise they could keep acknowledging entries that this log will never contain.',
     state.backedUp === 'unknown' &&
-      `The repository, which cannot be read now, holds no entry of this loglet at or above ${analysis.tail}. Otherwise those positions would be assigned twice.`,
+      'The repository, which cannot be read now, holds no entry of this loglet at or above ' +
+        `${analysis.tail}. Otherwise those positions would be assigned twice.`,
   );
 }

@@ -8,7 +8,8 @@ import type { SealPlan, SealStep } from './plan.ts';
 export function sealText(plan: SealPlan): string {
   return [
     titleOf(plan, `seal loglet ${plan.logletId} of log ${plan.logId}`),
-    `It is ${placeText(plan)}, segment ${plan.index}, from ${plan.start} on (${describeDurability(plan.durability)}), according to ${plan.chain.from}.`,
+    `It is ${placeText(plan)}, segment ${plan.index}, ` +
+      `from ${plan.start} on (${describeDurability(plan.durability)}), according to ${plan.chain.from}.`,
     ...plan.members.map(memberText),
     plan.sealable
       ? marginText(plan)
@@ -48,7 +49,8 @@ export function sealedText(plan: SealPlan, step: SealStep): string {
     isHeld && `All entries up to that position are stored on ${names(step.whole)}.`,
     step.gaps !== undefined &&
       plan.backedUp !== undefined &&
-      `After the reconfiguration, \`vlog-dr restore ${plan.logId}\` brings back the entries that were backed up.`,
+      'After the reconfiguration, ' +
+        `\`vlog-dr restore ${plan.logId}\` brings back the entries that were backed up.`,
     step.lossFrom !== undefined &&
       `RECORDED: acknowledged entries starting at ${step.lossFrom} may be missing.`,
     step.underReplicated && isHeld && 'UNDER-REPLICATED: these servers are fewer than a commit quorum.',
@@ -60,7 +62,10 @@ export function sealSummary(plan: SealPlan): string {
   const { sealable, decision, problems, wouldSettle, tail, needs, gaps } = plan;
   const below = gaps === undefined ? '' : `${gapsText(gaps)}, and `;
   if (!sealable)
-    return `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} Without them the log ends at ${tail}. POSSIBLY LOST: ${below}from ${tail} on.`;
+    return (
+      `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} ` +
+      `Without them the log ends at ${tail}. POSSIBLY LOST: ${below}from ${tail} on.`
+    );
   if (decision === 'apply' && needs.length > 0) return problems.join(' ');
   return decision === 'apply' ? 'can be sealed without loss.' : `NOT CHANGED. ${problems.join(' ')}`;
 }

@@ -17,9 +17,10 @@ import { anyOfText, endingText, names, titleOf } from '../../../plans/text.ts';
 import { draftEndLog, type EndLogPlan, endedStepSchema } from './plan.ts';
 
 /**
- * Seals a log and continues it in a new segment. Restate seals first and writes the chain second, so a log that is
- * sealed while the metadata store is down accepts no records until the store is back. The settings change before the
- * new segment is created, because Restate immediately seals a segment that has fewer copies than the settings require.
+ * Seals a log and continues it in a new segment. Restate seals first and writes the chain second, so a log
+ * that is sealed while the metadata store is down accepts no records until the store is back. The settings
+ * change before the new segment is created, because Restate immediately seals a segment that has fewer copies
+ * than the settings require.
  */
 function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogPlan>, LogTail> {
   const { extension, last, logId, command } = plan;
@@ -29,7 +30,9 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
       { name: 'prove the store', describe: 'Check that the metadata store accepts writes.', run: prove },
       extension?.changesSettings && {
         name: 'change the settings',
-        describe: `Set the replication of logs and partitions to ${formatReplication(extension.replication)}. Otherwise Restate would seal the new segment again, because it does not match the settings.`,
+        describe:
+          `Set the replication of logs and partitions to ${formatReplication(extension.replication)}. ` +
+          'Otherwise Restate would seal the new segment again, because it does not match the settings.',
         run: ({ deps }) =>
           deps.cluster.setReplication({ log: extension.replication, partition: extension.replication }),
       },
@@ -37,12 +40,16 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
         command === 'seal' &&
         sealed.from({
           name: 'seal',
-          describe: `Seal loglet ${last.logletId}, which ends log ${logId} there. Restate continues the log in a new segment with its next record.`,
+          describe:
+            `Seal loglet ${last.logletId}, which ends log ${logId} there. ` +
+            'Restate continues the log in a new segment with its next record.',
           run: ({ deps }) => deps.cluster.seal({ logId: Number(logId), reason: 'vlog-dr' }),
         }),
       extension && {
         name: 'extend',
-        describe: `Add a new segment after it, on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
+        describe:
+          'Add a new segment after it, ' +
+          `on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
         run: ({ deps }) =>
           extendBehind(deps.cluster, last.index, {
             logId: Number(logId),
@@ -67,7 +74,9 @@ async function prove({ deps }: RestateApplying<EndLogPlan>): Promise<void> {
   const error = await attempt(() => assertTakesChains(deps.cluster));
   if (isPortError(error))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
-      message: `The metadata store does not accept writes (${error.message}). Nothing was sealed, because the log would stop accepting records.`,
+      message:
+        `The metadata store does not accept writes (${error.message}). ` +
+        'Nothing was sealed, because the log would stop accepting records.',
       cause: error,
     });
 }
@@ -104,11 +113,15 @@ function endLogText(plan: EndLogPlan): string {
   };
   return listOf(
     titleOf(plan, `${plan.command} log ${plan.logId}`),
-    `Its last loglet is ${last.logletId}, segment ${last.index}, from ${last.start} on, on ${names(last.nodeset)} ${last.replication}${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
-    `Answering: ${names(last.responders)}: ${majority[last.majority]}.${last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : ''}`,
+    `Its last loglet is ${last.logletId}, segment ${last.index}, ` +
+      `from ${last.start} on, on ${names(last.nodeset)} ${last.replication}` +
+      `${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
+    `Answering: ${names(last.responders)}: ${majority[last.majority]}.` +
+      `${last.silent.length > 0 ? ` Unreachable: ${names(last.silent)}.` : ''}`,
     last.wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(last.wouldSettle)}`,
     extension !== undefined &&
-      `The log will continue on ${names(extension.nodeset)} with ${formatReplication(extension.replication)}.`,
+      `The log will continue on ${names(extension.nodeset)} with ` +
+        `${formatReplication(extension.replication)}.`,
     `Metadata store: ${store.state === 'serves' ? 'serves' : 'NOT SERVING'}`,
     ...endingText(plan),
   ).join('\n');
@@ -116,7 +129,10 @@ function endLogText(plan: EndLogPlan): string {
 
 function endedText(plan: EndLogPlan, { tail, writable, ...why }: LogTail): string {
   if (plan.command === 'seal')
-    return `Log ${plan.logId} was sealed at ${tail ?? 'the position recorded in the chain'}. It continues in a new segment with its next record.`;
+    return (
+      `Log ${plan.logId} was sealed at ${tail ?? 'the position recorded in the chain'}. ` +
+      'It continues in a new segment with its next record.'
+    );
   return writable
     ? `Log ${plan.logId} accepts records again; its tail is ${tail}.`
     : `Log ${plan.logId} ${describeUnconfirmed(why, 'ACCEPTS NO RECORDS yet')}.`;

@@ -28,8 +28,8 @@ export async function observeEnd({ cluster, name }: RestateDeps, logId: number):
     });
   const segments = chains.logs.get(logId);
   if (segments === undefined) throw refusal('E_UNKNOWN_LOG', { message: `The chains have no log ${logId}.` });
-  // Identify each node by the id that it reports, because operators may reach it at an address other than the one that
-  // it advertises.
+  // Identify each node by the id that it reports, because operators may reach it at an address other than the
+  // one that it advertises.
   const there = new Map(
     observed.flatMap(({ address, answer }) => {
       if (answer.kind === 'silent') return [];

@@ -43,7 +43,9 @@ export const endLogPlanSchema = z.strictObject({
       nodeset: z.array(serverIdSchema),
       replication: replicationSchema,
       sequencer: serverIdSchema,
-      /** Whether the settings are changed, because they require more copies than the remaining nodes can hold. */
+      /**
+       * Whether the settings are changed, because they require more copies than the remaining nodes can hold.
+       */
       changesSettings: z.boolean(),
     })
     .exactOptional(),
@@ -151,19 +153,29 @@ function findProblems(input: EndLogPlanInput, extension: EndLogPlan['extension']
   const isExtended = command === 'reconfigure';
   return listOf(
     store.state !== 'serves' &&
-      `The metadata store ${store.state === 'empty' ? 'is empty' : `is not serving (${store.detail ?? 'no answer'})`}. Restate seals the log-servers first and writes the chain second, so sealing now would stop log ${state.logId} from accepting records until the store is back. Run \`vlog-dr rebuild-metastore\` first.`,
+      'The metadata store ' +
+        `${store.state === 'empty' ? 'is empty' : `is not serving (${store.detail ?? 'no answer'})`}. ` +
+        'Restate seals the log-servers first and writes the chain second, ' +
+        `so sealing now would stop log ${state.logId} from accepting records until the store is back. ` +
+        'Run `vlog-dr rebuild-metastore` first.',
     end.majority === 'no' &&
-      `Without ${end.silent.join(', ')}, loglet ${logletName(last.logletId)} has no reachable f-majority, so some acknowledged records may exist only on those nodes. To resolve this, bring back any of these: ${anyOfText(end.wouldSettle)}. If they are permanently lost, \`vlog-dr rebuild-metastore --without-silent\` makes one plan for all logs, and shows what is lost.`,
+      `Without ${end.silent.join(', ')}, loglet ${logletName(last.logletId)} has no ` +
+        'reachable f-majority, so some acknowledged records may exist only on those nodes. ' +
+        `To resolve this, bring back any of these: ${anyOfText(end.wouldSettle)}. ` +
+        'If they are permanently lost, `vlog-dr rebuild-metastore --without-silent` makes ' +
+        'one plan for all logs, and shows what is lost.',
     isExtended &&
       nodeset.length === 0 &&
       'No log-server that could store the new segment is reachable. Start one, or specify other servers.',
     isExtended &&
       nodeset.length > 0 &&
       without.length > 0 &&
-      `${without.join(', ')} cannot store the new segment: no log-server with that name is reachable and accepts records.`,
+      `${without.join(', ')} cannot store the new segment: ` +
+        'no log-server with that name is reachable and accepts records.',
     isExtended &&
       nodeset.length > 0 &&
       !canExtend(replication, nodeset.map(toNodeId), nodes) &&
-      `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, or lower the replication with \`--replication\`.`,
+      `${nodeset.join(', ')} cannot hold ${formatReplication(replication)}: start more log-servers, ` +
+        'or lower the replication with `--replication`.',
   );
 }

@@ -4,7 +4,10 @@ import type { FindingCode } from '../../../../src/core/findings/finding.ts';
 import { runChecks, severityOf } from '../../../../src/core/findings/findings.ts';
 import { LOG, type World } from '../../../support/evidence.ts';
 
-/** Returns the world as `assess` observes it, including its register. `difference` overrides fields of the result. */
+/**
+ * Returns the world as `assess` observes it, including its register. `difference` overrides fields of the
+ * result.
+ */
 export function look(world: World, difference: Partial<ClusterObservation> = {}): ClusterObservation {
   const observation = world.observe();
   const chain = world.register;

@@ -121,7 +121,8 @@ describe('comparing the stores with the chain', () => {
 
 describe('a server that was unreachable when the log continued at 10', () => {
   /**
-   * s3 is back. It knows that the entries up to `committed` are committed, but has not learned where the segment ends.
+   * s3 is back. It knows that the entries up to `committed` are committed, but has not learned where the
+   * segment ends.
    */
   function returned(committed: bigint, { isLoss = true } = {}): World {
     const world = healthyWorld();

@@ -52,7 +52,9 @@ test('does not report damaged entries on a retired server', () => {
 });
 
 describe('damaged entries of a segment that ends at 10', () => {
-  /** Damages `positions` on s1 and `everywhere` on s2 and s3, and returns the first ENTRIES_CORRUPT message. */
+  /**
+   * Damages `positions` on s1 and `everywhere` on s2 and s3, and returns the first ENTRIES_CORRUPT message.
+   */
   function said(positions: bigint[], everywhere: bigint[] = []) {
     const world = healthyWorld();
     world.reconfigure('B');
@@ -79,8 +81,8 @@ describe('damaged entries of a segment that ends at 10', () => {
 
 describe('positions that only unreachable servers held', () => {
   /**
-   * Segment 0 is on s1 to s3, which are unreachable. The log continues on s4 to s6, and the stores of `retired` are
-   * retired.
+   * Segment 0 is on s1 to s3, which are unreachable. The log continues on s4 to s6, and the stores of
+   * `retired` are retired.
    */
   function held(retired: readonly string[]): World {
     const world = healthyWorld({ size: 6 });
@@ -127,7 +129,9 @@ describe('positions that only unreachable servers held', () => {
   });
 });
 
-/** Creates `count` ended segments of ten entries each on s1 to s3, starting with A. The log continues on s1. */
+/**
+ * Creates `count` ended segments of ten entries each on s1 to s3, starting with A. The log continues on s1.
+ */
 function ended(count: number, size = 3): World {
   const world = healthyWorld({ size });
   for (let index = 1; index < count; index += 1) {

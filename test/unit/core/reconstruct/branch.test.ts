@@ -112,7 +112,10 @@ describe('segments with missing entries', () => {
     expect(world.rebuild().loss.possiblyLost).toEqual([{ from: 10n, to: 12n }]);
   });
 
-  /** Builds a chain in which `count` consecutive loglets are lost. Only the first loglet and the last one remain. */
+  /**
+   * Builds a chain in which `count` consecutive loglets are lost. Only the first loglet and the last one
+   * remain.
+   */
   function lostInARow(count: number): World {
     const world = healthyWorld({ size: 6 });
     for (let number = 1; number <= count; number += 1) {
@@ -152,7 +155,9 @@ describe('segments with missing entries', () => {
 });
 
 describe('two installed siblings', () => {
-  /** The register has A and then B. A second control plane, of generation `number`, continues from A with C. */
+  /**
+   * The register has A and then B. A second control plane, of generation `number`, continues from A with C.
+   */
   function twoPlanes(number: number): World {
     const world = healthyWorld({ size: 9 });
     const before = world.chain;
@@ -252,7 +257,8 @@ describe('two installed siblings', () => {
     grow('left', 10, ['s1', 's2', 's3']);
     world.register = fork;
     grow('right', 10, ['s4', 's5', 's6']);
-    // Only the last loglets of each branch remain, and one branch's lineages reach further back than the other's.
+    // Only the last loglets of each branch remain, and one branch's lineages reach further back than the
+    // other's.
     for (const [id, server] of world.servers)
       for (const name of [...server.loglets.keys()])
         if (!['left10', 'right9', 'right10'].includes(name)) world.drop(name, [id]);
@@ -294,7 +300,10 @@ describe('a recovery that decided where the chain ends', () => {
     expect(kinds(rebuilt)).toContain('successor undecided');
   });
 
-  /** Recovery 2 omitted B, which was never activated on a commit quorum, and continued from A under A's own rules. */
+  /**
+   * Recovery 2 omitted B, which was never activated on a commit quorum, and continued from A under A's own
+   * rules.
+   */
   function leftOut(): World {
     const world = healthyWorld({ size: 5, nextRules: [rule(1), rule(3)] });
     world.seal('A');

@@ -5,8 +5,8 @@ import { listSides } from '../../../../src/core/reconstruct/holdings.ts';
 import { generation, healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
 /**
- * A is followed by B on s4, s5 and s6. A second control plane continued from A with C on s6, s7 and s8. Both sides use
- * s6.
+ * A is followed by B on s4, s5 and s6. A second control plane continued from A with C on s6, s7 and s8. Both
+ * sides use s6.
  */
 function forked({ left = 1, right = 1, apart = 0n } = {}): World {
   const world = healthyWorld({ size: 9 });
@@ -36,7 +36,8 @@ function forked({ left = 1, right = 1, apart = 0n } = {}): World {
 const chosen = (side: string) => ({ chosenSides: new Map([[LOG, logletId(side)]]) });
 
 /**
- * Simulates an apply: stores the chain in the register under generation 2, and adds a last loglet of that generation.
+ * Simulates an apply: stores the chain in the register under generation 2, and adds a last loglet of that
+ * generation.
  */
 function applied(world: World, side: string): void {
   const { chain } = world.rebuild(chosen(side));

@@ -183,8 +183,8 @@ describe('a sealed last loglet', () => {
 
 describe('acknowledged entries beyond the start of the successor', () => {
   /**
-   * s1 and s2 know of acknowledged entries of A up to 14 and 12. B nevertheless starts at 10, and no close record
-   * explains why.
+   * s1 and s2 know of acknowledged entries of A up to 14 and 12. B nevertheless starts at 10, and no close
+   * record explains why.
    */
   function cutShort(before: (world: World) => void = () => {}): World {
     const world = healthyWorld();
@@ -198,7 +198,8 @@ describe('acknowledged entries beyond the start of the successor', () => {
   }
 
   const LOST =
-    's1 and s2 know of acknowledged entries up to 14 in segment 0, which ends at 10. Positions 10 to 14 are lost.';
+    's1 and s2 know of acknowledged entries up to 14 in segment 0, which ends at 10. ' +
+    'Positions 10 to 14 are lost.';
 
   test('are a contradiction that names the servers and the lost positions', () => {
     expect(cutShort().rebuild().problems).toEqual([

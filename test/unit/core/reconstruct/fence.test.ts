@@ -9,7 +9,10 @@ import {
   type World,
 } from '../../../support/evidence.ts';
 
-/** Snapshots are `required`, and the repository has the snapshot of A. Any single server could host a successor. */
+/**
+ * Snapshots are `required`, and the repository has the snapshot of A. Any single server could host a
+ * successor.
+ */
 function required(): World {
   const world = healthyWorld({ size: 6, snapshots: REQUIRED, nextRules: [rule(1)] });
   world.repository = FENCEABLE;
@@ -82,8 +85,8 @@ describe('the repository fence', () => {
 
   describe('is not used if the repository was rolled back', () => {
     /**
-     * The log continued in B on s4 to s6, and its snapshot was written. The repository was then rolled back to before
-     * that snapshot.
+     * The log continued in B on s4 to s6, and its snapshot was written. The repository was then rolled back
+     * to before that snapshot.
      */
     function putBack(): World {
       const world = required();

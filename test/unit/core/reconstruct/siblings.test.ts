@@ -28,8 +28,8 @@ test("a recovery overrules a loglet of unknown generation only if the loglet's v
 
 describe('B and C both succeed A', () => {
   /**
-   * The register holds the side of C. `ahead` is the number of versions that each side advanced before it added its
-   * loglet.
+   * The register holds the side of C. `ahead` is the number of versions that each side advanced before it
+   * added its loglet.
    */
   function split(world: World, ahead: { B?: number; C?: number } = {}): void {
     const common = world.chain;

@@ -19,8 +19,8 @@ const rebuilt = (given: Partial<EpochEvidence>) =>
   rebuildEpoch({ partitionId: 0, nodes: NODES, guessed: guessedVersion(undefined), ...given });
 
 /**
- * One disaster, which leaves no backup, the first backup or the newest one. After the recovery, the cluster elects
- * `leaders` more leaders.
+ * One disaster, which leaves no backup, the first backup or the newest one. After the recovery, the cluster
+ * elects `leaders` more leaders.
  */
 const disaster = fc.record({
   backup: fc.constantFrom('none' as const, 'first' as const, 'newest' as const),

@@ -3,7 +3,10 @@ import type { ScatteredCopy } from '../../../../src/core/restate/evidence.ts';
 import { logletName, logletNamed, nextToAsk, splitLogletId } from '../../../../src/core/restate/loglets.ts';
 import { copy } from '../../../support/restate/evidence.ts';
 
-/** Runs the search until it finds nothing new, and returns every loglet that it queried, sorted by log and segment. */
+/**
+ * Runs the search until it finds nothing new, and returns every loglet that it queried, sorted by log and
+ * segment.
+ */
 function walk({ existing = [], known = [] }: { existing?: string[]; known?: string[] }): string[] {
   const asked = new Set<bigint>();
   const answers: ScatteredCopy[] = [];

@@ -55,8 +55,8 @@ test('there is no proven cut if it would end below what a snapshot may contain',
 });
 
 /**
- * Simulates three partitions that exchange messages, and feeds the ledger one whole log after another, as a restore
- * does. All outboxes are drained once, `quietBefore` steps before the end.
+ * Simulates three partitions that exchange messages, and feeds the ledger one whole log after another, as a
+ * restore does. All outboxes are drained once, `quietBefore` steps before the end.
  */
 function feedTraffic(
   seed: number,

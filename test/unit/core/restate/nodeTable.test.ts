@@ -52,7 +52,8 @@ describe('evidence from another cluster', () => {
       {
         weighs: 'contradiction',
         message:
-          'the directory of n1 belongs to another cluster: name shop, not lab as recorded by the configuration.',
+          'the directory of n1 belongs to another cluster: name shop, ' +
+          'not lab as recorded by the configuration.',
       },
     ]);
   });

@@ -83,7 +83,9 @@ describe('a chain that is followed by newer loglets', () => {
         weighs: 'unproven',
         logId: 0,
         message:
-          'Loglet 0_1 ends between 16 and 19, according to N1, N2. The plan uses 19, which keeps every record on these nodes that may have been acknowledged. The starts of all later segments are calculated from this end.',
+          'Loglet 0_1 ends between 16 and 19, according to N1, N2. ' +
+          'The plan uses 19, which keeps every record on these nodes that may have been acknowledged. ' +
+          'The starts of all later segments are calculated from this end.',
       },
     ]);
   });
@@ -93,7 +95,8 @@ describe('a chain that is followed by newer loglets', () => {
       verdict: 'contradiction',
       bounds: ['0@1..'],
       says: expect.stringContaining(
-        'Segment 0 of log 0 is of kind local, so the start of the loglets that follow it cannot be determined',
+        'Segment 0 of log 0 is of kind local, ' +
+          'so the start of the loglets that follow it cannot be determined',
       ),
     });
   });

@@ -3,7 +3,10 @@ import { SCHEMA } from '../../../../src/core/restate/values.ts';
 import type { RestateClient } from '../../../../src/engines/restate/client/client.ts';
 import { readCaches } from '../../../../src/engines/restate/observe/nodes.ts';
 
-/** A node whose schema is in an unknown encoding. Each request sees the next of `versions`, and the last one stays. */
+/**
+ * A node whose schema is in an unknown encoding. Each request sees the next of `versions`, and the last one
+ * stays.
+ */
 function nodeWithSchema(versions: number[]): RestateClient {
   const ask = async (_: string, { method, request }: { method: string; request?: { kind: string } }) => {
     if (request !== undefined && request.kind !== 'SCHEMA') return { encoded: new Uint8Array() };

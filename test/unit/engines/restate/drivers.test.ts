@@ -48,7 +48,10 @@ async function put(path: string, text: string): Promise<void> {
   await writeFile(join(dir, path), text, { mode: 0o755 });
 }
 
-/** Installs a program that records its arguments in the file `calls`, and runs the script in the test's directory. */
+/**
+ * Installs a program that records its arguments in the file `calls`, and runs the script in the test's
+ * directory.
+ */
 function standIn(program: string, script: string): Promise<void> {
   return put(
     `bin/${program}`,
@@ -89,7 +92,8 @@ function hooks(changed: Partial<HooksControl> = {}): HooksControl {
     stop: [
       'sh',
       '-c',
-      'echo stopped > state; printf "%s|" "$VLOG_DR_NODE" "$VLOG_DR_NODE_HOST" "$VLOG_DR_NODE_DATA_DIR" "$VLOG_DR_STOP" > told',
+      'echo stopped > state; ' +
+        'printf "%s|" "$VLOG_DR_NODE" "$VLOG_DR_NODE_HOST" "$VLOG_DR_NODE_DATA_DIR" "$VLOG_DR_STOP" > told',
     ],
     start: ['sh', '-c', 'echo running > state'],
     shell: ['sh'],
@@ -318,7 +322,9 @@ describe('Docker, with a stand-in', () => {
 test.each(['systemd', 'docker', 'kubernetes'])(
   'an existing %s configuration only prints commands',
   async (kind) => {
-    const text = `{driver: restate, cluster: {name: a}, addresses: ['http://a:1'], processControl: {kind: ${kind}}}`;
+    const text =
+      "{driver: restate, cluster: {name: a}, addresses: ['http://a:1'], processControl: " +
+      `{kind: ${kind}}}`;
     const config = parseConfigText(text, join(dir, 'vlog-dr.yaml'));
     if (config.driver !== 'restate') throw new Error('not a Restate configuration');
     expect(await openPlatform(config, { clock: new VirtualClock(), reporter: silentReporter })).toEqual({});

@@ -5,7 +5,9 @@ import { copy } from '../../../support/restate/evidence.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
-/** Only n1 of the three nodes is reachable from this machine. `makeDeps` gets the time since the search began. */
+/**
+ * Only n1 of the three nodes is reachable from this machine. `makeDeps` gets the time since the search began.
+ */
 async function findSigns(
   makeDeps: (elapsed: () => number) => Partial<LivenessDeps>,
   change: (look: NodeEvidence) => NodeEvidence = (look) => look,

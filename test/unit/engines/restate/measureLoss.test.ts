@@ -14,7 +14,10 @@ const message = (Sn: bigint): Value => ({
   header: { dest: { Processor: { dedup: { producer_id: { Partition: 0n }, sequence_number: { Sn } } } } },
 });
 
-/** Log 0 is cut at LSN 6, and its record N says that N messages were sent. Record N of log 1 is message 10 × N of partition 0. */
+/**
+ * Log 0 is cut at LSN 6, and its record N says that N messages were sent. Record N of log 1 is message 10 × N
+ * of partition 0.
+ */
 async function survey(holds: (address: string, logletId: bigint, offset: bigint) => boolean) {
   const stored = everywhere({ 0: ['open 10/10'], 1: ['open 10/10'] }, [1, 2]);
   const chains = new Map([0, 1].map((id) => [id, [segment(id, 0, 1n)]]));

@@ -15,7 +15,9 @@ beforeEach(async () => {
 });
 afterEach(() => rm(stateDir, { recursive: true }));
 
-/** Sets up a remote node that answers. If `reply` is set, the operator is at a terminal and gives that reply. */
+/**
+ * Sets up a remote node that answers. If `reply` is set, the operator is at a terminal and gives that reply.
+ */
 function setUp(operator: { readonly reply?: boolean; readonly onNote?: (text: string) => void } = {}) {
   const node = { answers: true, local: 'unknown' as Awaited<ReturnType<NodeProbe['localState']>> };
   const listener = { isOpen: true, hasAnnouncedShutdown: false, close: () => undefined };

@@ -12,7 +12,10 @@ import { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';
 
 const OLD = String(FINGERPRINT);
 
-/** An idle cluster with a follower, which makes `rounds` more rounds while the restore waits. Our clock is far ahead. */
+/**
+ * An idle cluster with a follower, which makes `rounds` more rounds while the restore waits. Our clock is far
+ * ahead.
+ */
 async function setUp() {
   const [logs, repository] = [new SimulatedLogs(), new MemoryRepository()];
   const followed = logs.deps(repository);

@@ -10,8 +10,8 @@ import { decodeSet } from '../../../../src/engines/restate/observe/observeLogs.t
 import { everywhere, evidence, FINGERPRINT, live } from '../../../support/restate/evidence.ts';
 
 /**
- * These registers contain every setting that an operator can make. Each level also has a field from a later Restate
- * version.
+ * These registers contain every setting that an operator can make. Each level also has a field from a later
+ * Restate version.
  */
 
 const EPOCH = 'pp_epoch_0';

@@ -51,7 +51,10 @@ function seen(world: TestCluster, change: <T extends object>(port: T) => T = (po
   return { cluster, archive };
 }
 
-/** Writes e0 to e5 to a segment on s1 to s3, and e6 to e11 to the last segment on s4 to s6. s7 to s9 hold neither. */
+/**
+ * Writes e0 to e5 to a segment on s1 to s3, and e6 to e11 to the last segment on s4 to s6. s7 to s9 hold
+ * neither.
+ */
 async function twoSegments(): Promise<Scene & { readonly all: readonly string[] }> {
   const world = await TestCluster.start({ servers: 9 });
   const log = world.client();
@@ -410,8 +413,8 @@ test('prefetches the next object while one is being read', async () => {
   await restored(scene);
   let gets = 0;
   let besideTheFirst = 0;
-  // The first get fetches the manifest and the second fetches the first object. Delay the second, and count the gets
-  // that start in the meantime.
+  // The first get fetches the manifest and the second fetches the first object. Delay the second, and count
+  // the gets that start in the meantime.
   const counted = around(scene.world.repository, async (name, call) => {
     if (name !== 'get') return await call();
     gets += 1;

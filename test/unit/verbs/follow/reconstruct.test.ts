@@ -19,7 +19,9 @@ async function* newestOf(metaStore: MetaStore): AsyncIterable<Chain> {
   if (chain !== undefined) yield chain;
 }
 
-/** Runs a cluster through several reconfigurations and a trim, and returns it with every version of its chain. */
+/**
+ * Runs a cluster through several reconfigurations and a trim, and returns it with every version of its chain.
+ */
 async function lived(): Promise<{ cluster: TestCluster; chains: Chain[] }> {
   const cluster = await TestCluster.start();
   const log = cluster.client();
@@ -64,8 +66,8 @@ test('records compacted versions as gaps when no LogServers are available', asyn
 
 test('skips a version whose loglets are all gone, and still reconstructs the others', async () => {
   const { cluster, chains } = await lived();
-  // There is no earlier snapshot, and the servers have deleted the trimmed loglets. Only versions that a later loglet
-  // describes can be reconstructed.
+  // There is no earlier snapshot, and the servers have deleted the trimmed loglets. Only versions that a
+  // later loglet describes can be reconstructed.
   const { items } = await backedUp(cluster, true);
   const digests = new Set(chains.map(chainDigest));
   for (const item of items)

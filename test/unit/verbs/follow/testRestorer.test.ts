@@ -24,7 +24,10 @@ class Setup {
     return this.results.add(result, result.startedAt);
   }
 
-  /** Runs a follower through these tests, and returns the hours at which they began. It is stopped in the next one. */
+  /**
+   * Runs a follower through these tests, and returns the hours at which they began. It is stopped in the next
+   * one.
+   */
   async run(...tests: readonly ('passes' | 'crashes' | 'hangs')[]): Promise<number[]> {
     const { clock } = this;
     const [stop, began] = [new AbortController(), clock.now()];

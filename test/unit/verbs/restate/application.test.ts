@@ -24,7 +24,8 @@ const PLANNED_AT = 1;
 
 interface Application {
   /**
-   * How far the sequence number of partition 0 lags behind the highest one that the other partition has seen from it.
+   * How far the sequence number of partition 0 lags behind the highest one that the other partition has seen
+   * from it.
    */
   readonly behind?: number;
   /** The callee that each open invocation waits for. */
@@ -35,7 +36,9 @@ interface Application {
   readonly isAdminDown?: boolean;
 }
 
-/** Checks an application whose partition 0 was rolled back. The simulated partitions track sequence numbers. */
+/**
+ * Checks an application whose partition 0 was rolled back. The simulated partitions track sequence numbers.
+ */
 async function check({
   behind = 0,
   waiting = new Map(),

@@ -23,7 +23,8 @@ describe('the requests of assess on Restate', () => {
     const [logs, segments, nodes] = [24, 21, NODE_IDS.length];
     const fake = new ManySegments({ logs, segments });
     const first = await assessRestate(depsFor(fake), new VirtualClock());
-    // The search also covers four unused indexes after each log, and the first four indexes of four unused logs.
+    // The search also covers four unused indexes after each log, and the first four indexes of four unused
+    // logs.
     const unused = logs * 4 + 4 * 4;
     expect(fake.counts.logletRequests).toBe(logs * (segments - 1) * 3 + (logs + unused) * nodes);
 
@@ -82,7 +83,10 @@ function afterListing(change: (fake: ManySegments) => void): (fake: ManySegments
   };
 }
 
-/** Empties a node's copy of an earlier loglet, so that a stale or foreign row of the list would hide the difference. */
+/**
+ * Empties a node's copy of an earlier loglet, so that a stale or foreign row of the list would hide the
+ * difference.
+ */
 const loseCopy = (fake: ManySegments) => fake.set(0, 1, 'open 1/1', [2]);
 
 const DAMAGE: Readonly<Record<string, (fake: ManySegments) => unknown>> = {

@@ -8,7 +8,10 @@ import { node, segment } from '../../../support/restate/evidence.ts';
 const ONE = { node: 1 };
 const TWO = { node: 2 };
 
-/** Two of three nodes were declared lost. The log was sealed, and continues with one copy on the remaining node. */
+/**
+ * Two of three nodes were declared lost. The log was sealed, and continues with one copy on the remaining
+ * node.
+ */
 function afterLostMajority(joined: readonly number[], last: Partial<Segment> = {}): CopiesState {
   const lost = [2, 3].map((id) => ({ ...node(id), storageState: 'disabled' as const }));
   const chain = [segment(0, 0, 1n), { ...segment(0, 1, 40n), replication: ONE, nodeset: [1], ...last }];

@@ -6,7 +6,10 @@ import { encodeChains, encodeNodes } from '../../../../src/engines/restate/forma
 import { extendBehind, extendHalfSealed } from '../../../../src/engines/restate/registers/extend.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
 
-/** Returns the extend requests for log 0 with this chain, on a three-node cluster whose third node is unreachable. */
+/**
+ * Returns the extend requests for log 0 with this chain, on a three-node cluster whose third node is
+ * unreachable.
+ */
 async function extensionsOf(chain: readonly Segment[]): Promise<ExtendRequest[]> {
   const nodes = [1, 2, 3].map((id) => node(id));
   const about = { version: 7, clusterName: 'lab', fingerprint: FINGERPRINT, features: [] };
@@ -52,8 +55,8 @@ test('does not extend a permanently sealed log', async () => {
 });
 
 /**
- * Simulates a cluster that seals the log on request, but adds its own segment on the nodeset `itsOwn` before the
- * requested segment can be added. This happens for the first `turns` requests.
+ * Simulates a cluster that seals the log on request, but adds its own segment on the nodeset `itsOwn` before
+ * the requested segment can be added. This happens for the first `turns` requests.
  */
 function quickCluster(itsOwn: readonly number[], turns: number) {
   let chain: readonly Segment[] = [last];

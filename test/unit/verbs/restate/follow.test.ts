@@ -12,8 +12,8 @@ import { VirtualClock } from '../../../support/virtualClock.ts';
 const standing = { held: { 1: [exists(1n, 9n)] }, tail: 10n };
 
 /**
- * Runs one round of `backup --follow` for each given state of the metadata store, and collects the events of each
- * round.
+ * Runs one round of `backup --follow` for each given state of the metadata store, and collects the events of
+ * each round.
  */
 async function followed(...rounds: readonly ('serves' | 'lost')[]) {
   const clock = new VirtualClock();

@@ -11,8 +11,8 @@ import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 
 /**
- * Plans a repair of a cluster with three nodes and two copies, in which the nodes in `running` are up. The partition is
- * on n1 and n2.
+ * Plans a repair of a cluster with three nodes and two copies, in which the nodes in `running` are up. The
+ * partition is on n1 and n2.
  */
 function plan(
   running: readonly number[],
@@ -90,7 +90,8 @@ describe('the life cycle of a node', () => {
       'snapshot 0, take out, forget N3, remove N3',
     );
     expect(plan([1, 2], { ...request, rejoin: ['n3'] }).steps).toBe(
-      'snapshot 0, take out, forget N3, stop n3, remove N3, set aside the data of n3, start n3, await n3 in the store, replication, await the copies',
+      'snapshot 0, take out, forget N3, stop n3, remove N3, set aside the data of n3, start n3, ' +
+        'await n3 in the store, replication, await the copies',
     );
   });
 

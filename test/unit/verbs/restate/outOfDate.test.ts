@@ -61,7 +61,10 @@ function parts(): { name: string; cluster: RestateCluster; processControl: NodeC
   };
 }
 
-/** Makes a plan, applies `change` to the cluster, and then replans, as the command does before its first write. */
+/**
+ * Makes a plan, applies `change` to the cluster, and then replans, as the command does before its first
+ * write.
+ */
 async function planThen(change: () => unknown) {
   const consent = {
     acceptLoss: new Set(['0']),

@@ -21,8 +21,8 @@ const processControl = { controlledBy: 'operator', locations: [] } as unknown as
 const HELD = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [exists(1n, 9n)] };
 
 /**
- * Builds a cluster whose nodes have cached version 7 of every register, and whose etcd holds `store` and accepts
- * writes.
+ * Builds a cluster whose nodes have cached version 7 of every register, and whose etcd holds `store` and
+ * accepts writes.
  */
 function clusterOn(store: RegisterSet): { readonly cluster: RestateCluster; readonly sealed: number[] } {
   const standing = standingCluster({ held: HELD, tail: 10n });
@@ -87,7 +87,10 @@ describe.each<[string, RegisterSet, string]>([
   });
 });
 
-/** Returns the registers with a table of one partition. `epoch` is the epoch register of that partition, if any. */
+/**
+ * Returns the registers with a table of one partition. `epoch` is the epoch register of that partition, if
+ * any.
+ */
 function withTable(...epoch: readonly [string, RegisterValue][]): RegisterSet {
   const partitions = [{ id: 0, logId: 0, from: 0n, to: (1n << 64n) - 1n }];
   const table = encodePartitionTable({ version: 1, partitions, replication: REPLICATION });

@@ -25,7 +25,8 @@ interface Written {
 }
 
 /**
- * Settles a cluster whose partition has just been given epoch 4. `behave` overrides the behaviour of a healthy cluster.
+ * Settles a cluster whose partition has just been given epoch 4. `behave` overrides the behaviour of a
+ * healthy cluster.
  */
 async function settled(
   behave: (standing: RestateCluster, written: () => Written, clock: VirtualClock) => Partial<RestateCluster>,
@@ -101,14 +102,14 @@ test('raises the epoch of a partition above a later leader epoch that its replic
       (await standing.replicas())?.map((one) => ({ ...one, leads: written().epoch > 7n, leaderEpoch: 7n })),
   }));
   expect(epoch).toBeGreaterThan(7n);
-  // The version must not be ahead of the clock, because the next recovery may have only the clock from which to choose
-  // a higher version.
+  // The version must not be ahead of the clock, because the next recovery may have only the clock from which
+  // to choose a higher version.
   expect(version).toBeGreaterThan(STATED.plannedAt);
   expect(version).toBeLessThanOrEqual(now);
 });
 
-// In these states, calls reach the leader only by luck. They stop reaching it when a node that precedes it in the
-// replica set comes back.
+// In these states, calls reach the leader only by luck. They stop reaching it when a node that precedes it in
+// the replica set comes back.
 test.for([
   ['no leader', { leaderEpoch: 4n }],
   ['a dead leader', { leaderEpoch: 3n, leader: { id: 3, generation: 42 } }],

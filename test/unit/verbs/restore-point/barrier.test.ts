@@ -39,8 +39,8 @@ class Scene {
   #slow<T extends object>(port: T, most: number): T {
     const delayed = async (name: string, call: () => unknown): Promise<unknown> => {
       await this.#wait(most);
-      // Drop half of these calls. A sequencer that missed the seal of its loglet keeps replying as if the loglet were
-      // open.
+      // Drop half of these calls. A sequencer that missed the seal of its loglet keeps replying as if the
+      // loglet were open.
       if ((name === 'seal' || name === 'close') && this.world.random.below(2) === 0)
         throw new PortError('unavailable', { subject: name, message: 'lost on the way' });
       const result = await call();
@@ -69,8 +69,8 @@ class Scene {
   }
 
   /**
-   * Appends to random logs in a loop. Each entry (the effect) names its cause, which is this client's last acknowledged
-   * append, as `log@position`.
+   * Appends to random logs in a loop. Each entry (the effect) names its cause, which is this client's last
+   * acknowledged append, as `log@position`.
    */
   async gossip(): Promise<void> {
     const logs = LOGS.map((id) => this.client(id));

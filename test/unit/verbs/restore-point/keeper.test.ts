@@ -24,7 +24,10 @@ test('pruning keeps the newest points, recent points and named points', () => {
   expect(gone(9, 0)).toEqual([]);
 });
 
-/** Sets up a keeper that is stopped at call number `stopAt`. The calls listed in `failing` fail to create a point. */
+/**
+ * Sets up a keeper that is stopped at call number `stopAt`. The calls listed in `failing` fail to create a
+ * point.
+ */
 function keeperIn(
   repository: MemoryRepository,
   { stopAt, failing = [] }: { readonly stopAt: number; readonly failing?: readonly number[] },

@@ -25,8 +25,8 @@ import { registersOfThree, standingCluster } from '../../../support/restate/stan
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 /**
- * Models three logs under load. Each leader extends its log as soon as it is sealed, if the settings allow a new
- * segment.
+ * Models three logs under load. Each leader extends its log as soon as it is sealed, if the settings allow a
+ * new segment.
  */
 class BusyCluster {
   chains: Chains = {
@@ -36,7 +36,10 @@ class BusyCluster {
   };
   /** If true, the leader of log 0 never learns of new settings. */
   hasDeafLeader = false;
-  /** Selects, by number, the settings change that fails as if its caller had been killed. With 0, no change fails. */
+  /**
+   * Selects, by number, the settings change that fails as if its caller had been killed. With 0, no change
+   * fails.
+   */
   isKilledAt = 0;
   #settingsSet = 0;
 

@@ -6,7 +6,9 @@ import { UncompressedReplies } from '../uncompressedReplies.ts';
 
 /** Restate 1.6 to 1.8 speak this version. The messages of other versions are encoded differently. */
 const PROTOCOL_VERSION = 3;
-/** Nodes remember the highest generation of each peer, so borrowing a real node's id could lock that node out. */
+/**
+ * Nodes remember the highest generation of each peer, so borrowing a real node's id could lock that node out.
+ */
 const OWN_NODE = { id: 4_000_000, generation: 1 };
 /** We send requests over the connection, and the node sends only replies. */
 const FORWARD = 2;
@@ -83,7 +85,10 @@ export interface FabricCall {
   readonly timeoutMs?: number | undefined;
 }
 
-/** The statuses with which a node declines a call without processing it. After any other status the call may have had its effect. */
+/**
+ * The statuses with which a node declines a call without processing it. After any other status the call may
+ * have had its effect.
+ */
 const DECLINED: Readonly<Record<number, string>> = {
   1: 'the node does not run this service',
   2: 'the service has stopped',
@@ -102,8 +107,9 @@ interface Target {
 }
 
 /**
- * One stream of Restate's node-to-node protocol, the fabric. It is internal to Restate, and the only way to read or store records.
- * A node accepts the connection only after it has joined its cluster. All failures are `PortError`s.
+ * One stream of Restate's node-to-node protocol, the fabric. It is internal to Restate, and the only way to
+ * read or store records. A node accepts the connection only after it has joined its cluster. All failures are
+ * `PortError`s.
  */
 export class FabricConnection {
   /** The id of the node at the other end. */
@@ -187,7 +193,9 @@ export class FabricConnection {
     const unsupported = (detail: string): NotOffered =>
       new NotOffered({
         subject: `restate node-to-node protocol at ${address}`,
-        message: `vlog-dr speaks version ${PROTOCOL_VERSION} of this protocol (Restate 1.6 to 1.8), and the node does not (${detail})`,
+        message:
+          `vlog-dr speaks version ${PROTOCOL_VERSION} of this protocol (Restate 1.6 to 1.8), ` +
+          `and the node does not (${detail})`,
       });
     const { welcome } = await this.#exchange(
       HANDSHAKE,

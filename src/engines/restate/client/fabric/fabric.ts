@@ -48,7 +48,8 @@ export class Fabric implements RecordAccess {
 
   async read(...[address, range]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
     const { logletId, from, to, maxBytes = READ_BYTES, previousBytes } = range;
-    // A log-server always returns the first record, whatever its size, so a strict read begins one record early.
+    // A log-server always returns the first record, whatever its size, so a strict read begins one record
+    // early.
     const isStrict = previousBytes !== undefined && from > 1n;
     const fields: Field[] = [
       [1, requestHeader(logletId, 0n)],

@@ -24,8 +24,8 @@ const ROUND_BYTES = 8 * 1024 * 1024;
 const HEDGE_MS = 10_000;
 
 /**
- * Bounds the memory of one round of the archive. Logs are read concurrently, and a record may have 32 MiB, so large records
- * are read one at a time, and only until the round is full.
+ * Bounds the memory of one round of the archive. Logs are read concurrently, and a record may have 32 MiB, so
+ * large records are read one at a time, and only until the round is full.
  */
 export class LargeRecordLane {
   readonly #turn = new Semaphore(1);

@@ -46,7 +46,8 @@ export function dockerDriver(run: Runner): NodeDriver {
       const { Id, Image, State, Config } = container;
       assertDataInVolume(node, container);
       if (State.Status === 'running') return await run(node, ['docker', 'exec', Id, 'sh', '-c', script]);
-      // Use the id of the node's own image, because its tag may have moved, and another image would have to be pulled.
+      // Use the id of the node's own image, because its tag may have moved, and another image would have to
+      // be pulled.
       const user = Config.User ? [`--user=${Config.User}`] : [];
       const helper = ['--rm', '--network=none', `--volumes-from=${Id}`, ...user, '--entrypoint=sh', Image];
       return await run(node, ['docker', 'run', ...helper, '-c', script]);

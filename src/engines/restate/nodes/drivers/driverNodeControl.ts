@@ -14,7 +14,10 @@ interface DriverContext {
   readonly reporter: Reporter;
   readonly watch: Pick<NodeWatch, 'answers'>;
   readonly defaultDataDir: (nodeName: string) => string;
-  /** Stops a node whose machine the driver cannot reach, with the operator's help if the evidence is not enough. */
+  /**
+   * Stops a node whose machine the driver cannot reach, with the operator's help if the evidence is not
+   * enough.
+   */
   readonly stopUnreachable: (node: NodeLocation) => Promise<void>;
 }
 
@@ -49,7 +52,8 @@ export class DriverNodeControl implements NodeControl {
         reporter.warn(`Cannot ask ${driver.name} about ${node.name}: ${error.message}`);
         return 'unreachable';
       });
-      // A lost machine must not block a recovery. Its directory stays untouched, because that needs the driver's answer.
+      // A lost machine must not block a recovery. Its directory stays untouched, because that needs the
+      // driver's answer.
       if (state === 'unreachable') return await stopUnreachable(node);
       if (state === 'running') {
         await driver.stop(located, how);
@@ -132,7 +136,8 @@ export class DriverNodeControl implements NodeControl {
   #wrongTarget(node: NodeLocation): PortError {
     return failure(
       node,
-      `it is reported as stopped, but a node answers at ${node.address}; the configuration names the wrong host, unit, container or pod`,
+      `it is reported as stopped, but a node answers at ${node.address}; ` +
+        'the configuration names the wrong host, unit, container or pod',
     );
   }
 
@@ -150,7 +155,9 @@ export class DriverNodeControl implements NodeControl {
     } catch (cause) {
       if (!isPortError(cause)) throw cause;
       throw new DrError('E_NODE_CONTROL', {
-        message: `Cannot ${task} through ${this.through}: ${cause.message.replace(/\.$/, '')}. No data was deleted.`,
+        message:
+          `Cannot ${task} through ${this.through}: ${cause.message.replace(/\.$/, '')}. ` +
+          'No data was deleted.',
         context: { node: node.name },
         cause,
       });

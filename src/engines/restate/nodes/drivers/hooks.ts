@@ -6,7 +6,10 @@ import { asInput, nodeHost, requireSuccess, runProgram } from './runner.ts';
 
 type Hook = 'status' | 'stop' | 'start' | 'shell';
 
-/** Runs the user's own commands. They learn about the node from environment variables, so nothing is ever quoted. */
+/**
+ * Runs the user's own commands. They learn about the node from environment variables, so nothing is ever
+ * quoted.
+ */
 export function hooksDriver(control: HooksControl): NodeDriver {
   const run = async (hook: Hook, node: NodeLocation, more: { input?: string; stop?: string } = {}) => {
     const env = {

@@ -6,7 +6,9 @@ import { shellText } from '../../../../core/commandLine.ts';
 import { PortError } from '../../../../core/errors.ts';
 import type { NodeLocation } from '../../cluster.ts';
 
-/** Runs a command on the machine of a node, and returns its output. Every word reaches the command unchanged. */
+/**
+ * Runs a command on the machine of a node, and returns its output. Every word reaches the command unchanged.
+ */
 export type Runner = (node: NodeLocation, words: readonly string[]) => Promise<string>;
 
 export interface Outcome {
@@ -53,8 +55,8 @@ export async function runProgram(
 const DRAIN_MS = 2_000;
 
 /**
- * Starts to read a pipe, and returns a function to call after the program has exited. The pipe may never close, because
- * a hook can leave a server running that has inherited it, and so can ssh's `ControlPersist`.
+ * Starts to read a pipe, and returns a function to call after the program has exited. The pipe may never
+ * close, because a hook can leave a server running that has inherited it, and so can ssh's `ControlPersist`.
  */
 function collect(pipe: Readable): () => Promise<string> {
   const chunks: Buffer[] = [];
@@ -94,7 +96,10 @@ const SSH_FAILED = 255;
 /** The failures that show that the host itself is down, or that its name no longer exists. */
 const HOST_DOWN =
   /^ssh: connect to host .*: (Connection refused|(Connection|Operation) timed out|No route to host|Host is down)|^ssh: Could not resolve hostname .*: (Name or service not known|Name does not resolve|nodename nor servname)/m;
-/** A jump host reports that it could not connect to the host, or the host accepted the connection and then froze. */
+/**
+ * A jump host reports that it could not connect to the host, or the host accepted the connection and then
+ * froze.
+ */
 const HOST_DOWN_BEHIND_PROXY = /open failed: connect failed|timed out during banner exchange/;
 /** ssh prints this after the output of a jump host's ssh or of a `ProxyCommand` that has ended. */
 const PROXY_ENDED = /kex_exchange_identification|Connection closed by UNKNOWN/;
@@ -102,9 +107,9 @@ const PROXY_ENDED = /kex_exchange_identification|Connection closed by UNKNOWN/;
 const OUTPUT_BEGINS = 'vlog-dr output begins';
 
 /**
- * Runs commands through the system's ssh, so that the user's agent, jump hosts and known hosts apply. ssh passes its
- * arguments to the account's login shell, whose quoting rules are unknown. The command therefore goes to `sh` through
- * standard input.
+ * Runs commands through the system's ssh, so that the user's agent, jump hosts and known hosts apply. ssh
+ * passes its arguments to the account's login shell, whose quoting rules are unknown. The command therefore
+ * goes to `sh` through standard input.
  */
 export function sshRunner({ user, port, identityFile, configFile }: SshConfig, sudo: boolean): Runner {
   const options = [
@@ -126,28 +131,33 @@ export function sshRunner({ user, port, identityFile, configFile }: SshConfig, s
     if (showsHostDown(outcome.stderr)) throw new PortError('unavailable', { subject, message });
     throw new PortError('denied', {
       subject,
-      message: `${message.replace(/\.$/, '')}. This does not show that the host is down. Make ssh work from this machine, or set \`processControl.automatic: false\` to run the commands yourself`,
+      message:
+        `${message.replace(/\.$/, '')}. This does not show that the host is down. Make ssh work from ` +
+        'this machine, or set `processControl.automatic: false` to run the commands yourself',
     });
   };
 }
 
 /**
- * ssh has one exit code for all of its failures. Most are local, such as a bad option, a missing route or a jump host
- * that is down, so a host counts as unreachable only if ssh says so.
+ * ssh has one exit code for all of its failures. Most are local, such as a bad option, a missing route or a
+ * jump host that is down, so a host counts as unreachable only if ssh says so.
  */
 function showsHostDown(stderr: string): boolean {
   return HOST_DOWN_BEHIND_PROXY.test(stderr) || (HOST_DOWN.test(stderr) && !PROXY_ENDED.test(stderr));
 }
 
 /**
- * Prepares a script for a shell that reads it from standard input. The shell runs nothing until it has read the closing
- * brace, so a broken connection cannot run half of a command.
+ * Prepares a script for a shell that reads it from standard input. The shell runs nothing until it has read
+ * the closing brace, so a broken connection cannot run half of a command.
  */
 export function asInput(script: string): string {
   return `{\n${script}\n} </dev/null\n`;
 }
 
-/** The configured host of a node, or else the host in its address. A node with a unix socket is on this machine. */
+/**
+ * The configured host of a node, or else the host in its address. A node with a unix socket is on this
+ * machine.
+ */
 export function nodeHost({ host, address }: NodeLocation): string {
   return host ?? hostName(address) ?? 'localhost';
 }

@@ -9,8 +9,8 @@ import { CLUSTER_MARK, LOG_STORE, ownDirectory, PARTITION_STORE_PATTERNS } from 
 import { METADATA_DIRECTORY } from '../local.ts';
 
 /**
- * The POSIX shell scripts that read and change a node's directory on another machine. Names and paths enter them only
- * as quoted variable assignments.
+ * The POSIX shell scripts that read and change a node's directory on another machine. Names and paths enter
+ * them only as quoted variable assignments.
  */
 
 export type RunScript = (script: string) => Promise<string>;
@@ -72,7 +72,9 @@ flush`;
   await runIn(run, node, body, runId);
 }
 
-/** A replaced disk has no directory yet, and nothing is moved. An interrupted move continues where it stopped. */
+/**
+ * A replaced disk has no directory yet, and nothing is moved. An interrupted move continues where it stopped.
+ */
 export async function setDataAside(run: RunScript, node: RemoteDirectory, runId: string): Promise<void> {
   const body = `if is_node "$given" || [ -e "$own" ]; then
   enter
@@ -96,8 +98,9 @@ is_node . || { echo "$PWD is not the directory of a Restate node" >&2; exit 1; }
 }
 
 /**
- * Prints the few parts of a directory that identify the node, each as a line with its path and then Base64. The node's
- * id is the first record of a write-ahead log, or is near the end of a table file, next to its key in the index.
+ * Prints the few parts of a directory that identify the node, each as a line with its path and then Base64.
+ * The node's id is the first record of a write-ahead log, or is near the end of a table file, next to its key
+ * in the index.
  */
 const EXCERPTS = `emit() { echo "file $1"; base64; }
 options() { echo "$1/$(ls "$1" 2>/dev/null | grep '^OPTIONS-[0-9]*$' | sort -t- -k2 -n | tail -n 1)"; }
@@ -126,7 +129,10 @@ fi`;
 /** The other machine chooses these paths, so they must not be able to leave the temporary directory. */
 const EXCERPT = /^file (\.cluster-marker|[\w-]+\/\w[\w.-]*)\n((?:[A-Za-z0-9+/=]+\n)*)/gm;
 
-/** Reads which node and cluster a directory on another machine belongs to. Throws `E_USAGE` if it holds no node. */
+/**
+ * Reads which node and cluster a directory on another machine belongs to. Throws `E_USAGE` if it holds no
+ * node.
+ */
 export async function readRemoteMarker(run: RunScript, node: RemoteDirectory): Promise<OfflineMarker> {
   const output = await runIn(run, node, EXCERPTS);
   const nodeName = /^node (.*)$/m.exec(output)?.[1];

@@ -39,7 +39,8 @@ export function systemdDriver(control: SystemdControl, run: Runner): NodeDriver 
       await ask(node, 'stop');
     },
     async start(node) {
-      // A node that failed repeatedly has reached its start limit. The reset fails if systemd has unloaded the unit.
+      // A node that failed repeatedly has reached its start limit. The reset fails if systemd has unloaded
+      // the unit.
       await ignorePortError(() => ask(node, 'reset-failed'));
       await ask(node, 'start');
     },

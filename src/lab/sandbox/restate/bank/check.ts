@@ -20,14 +20,15 @@ export interface CheckResult extends Judgement {
 
 const REPEATS = 24;
 /**
- * How long the books must be unchanged. By then every request has been answered or has timed out, so only one-way sends
- * can still be in flight.
+ * How long the books must be unchanged. By then every request has been answered or has timed out, so only
+ * one-way sends can still be in flight.
  */
 const STILL_MS = 20_000;
 
 /**
- * Checks that the application works after a recovery. It finishes the jobs that were in flight, repeats earlier requests with their
- * idempotency keys, makes new payments between all partitions, and then compares the books with the ledger. Stop the load first.
+ * Checks that the application works after a recovery. It finishes the jobs that were in flight, repeats
+ * earlier requests with their idempotency keys, makes new payments between all partitions, and then compares
+ * the books with the ledger. Stop the load first.
  */
 export async function checkBank(bank: Bank, allowance: Allowance = {}): Promise<CheckResult> {
   const { ledger } = bank;
@@ -50,8 +51,8 @@ export async function checkBank(bank: Bank, allowance: Allowance = {}): Promise<
 
 async function finishOpenJobs(bank: Bank, allowance: Allowance): Promise<Observation['jobs']> {
   const { ledger } = bank;
-  // A finished job is open again if the cluster went back to a restore point before it finished, or if the records of
-  // its completion were lost.
+  // A finished job is open again if the cluster went back to a restore point before it finished, or if the
+  // records of its completion were lost.
   const closedBefore = allowance.restorePoint?.at ?? Infinity;
   const open = ledger.payments.filter(
     (payment) =>
@@ -66,7 +67,10 @@ async function finishOpenJobs(bank: Bank, allowance: Allowance): Promise<Observa
   return Object.fromEntries(await Promise.all(results));
 }
 
-/** Chooses payments that have run, and payments whose outcome is unknown. Repeating a lost payment would hide the loss. */
+/**
+ * Chooses payments that have run, and payments whose outcome is unknown. Repeating a lost payment would hide
+ * the loss.
+ */
 function chooseRepeats(
   { ledger }: Bank,
   books: Readonly<Record<string, Book>>,
@@ -100,7 +104,10 @@ async function repeat({ ingress, clock }: Bank, payments: readonly Payment[]): P
   return (await Promise.all(unanswered)).flat();
 }
 
-/** Each account makes its share of the probes in one invocation. Every probe is a separate message between two partitions. */
+/**
+ * Each account makes its share of the probes in one invocation. Every probe is a separate message between two
+ * partitions.
+ */
 async function probe(bank: Bank): Promise<Pick<Observation, 'probes' | 'probeVersions'>> {
   const { ledger, ingress, clock } = bank;
   const probes = probeRoutes(ledger.partitions.length).map((route) => addPayment(ledger, route, clock.now()));
@@ -152,7 +159,8 @@ export function describeCheck(result: CheckResult): string {
   const { probes, repeated, jobs, lost, killed, imbalance, faults } = result;
   return [
     `${probes} new calls and sends, ${repeated} repeated keys, ${jobs} jobs finished`,
-    `${lost.length} acknowledged payments lost${killed.length > 0 ? `, ${killed.length} ended by a kill` : ''}`,
+    `${lost.length} acknowledged payments ` +
+      `lost${killed.length > 0 ? `, ${killed.length} ended by a kill` : ''}`,
     imbalance === 0 ? 'the books balance' : `the books are off by ${imbalance}`,
     ...(faults.length > 0 ? [`faults: ${faults.map(({ kind }) => kind).join(', ')}`] : []),
   ].join('; ');

@@ -57,7 +57,8 @@ export class Bank {
       await Promise.all(names.map((name) => this.ingress.require({ path: `/account/${name}/open` })));
       const rows = await query<{ name: string; hash: string }>(
         this.admin,
-        "SELECT service_key AS name, CAST(partition_key AS VARCHAR) AS hash FROM state WHERE service_name = 'account' ORDER BY name",
+        'SELECT service_key AS name, ' +
+          "CAST(partition_key AS VARCHAR) AS hash FROM state WHERE service_name = 'account' ORDER BY name",
       );
       // The partitions divide the 64-bit key space into equal ranges.
       const byPartition = grouped(rows, ({ hash }) => Number((BigInt(hash) * BigInt(count)) >> 64n));
@@ -87,7 +88,10 @@ export class Bank {
     return Object.fromEntries(books.flat());
   }
 
-  /** Waits until every payment acknowledged so far has reached its payee. A send is acknowledged before it arrives. */
+  /**
+   * Waits until every payment acknowledged so far has reached its payee. A send is acknowledged before it
+   * arrives.
+   */
   async drain(): Promise<void> {
     const sent = this.ledger.payments.filter(
       ({ acknowledgedAt, writtenOffAt }) => acknowledgedAt !== undefined && writtenOffAt === undefined,
@@ -98,7 +102,10 @@ export class Bank {
     });
   }
 
-  /** Registers the next version. New invocations go to it, and those that have started stay pinned to their deployment. */
+  /**
+   * Registers the next version. New invocations go to it, and those that have started stay pinned to their
+   * deployment.
+   */
   async deployNextVersion(): Promise<void> {
     await this.#register(this.ledger.version + 1);
     this.ledger.version += 1;
@@ -111,7 +118,9 @@ export class Bank {
     await this.#awaitVersion();
   }
 
-  /** Kills invocations through the admin API. Returns their targets, for the `killed` field of an allowance. */
+  /**
+   * Kills invocations through the admin API. Returns their targets, for the `killed` field of an allowance.
+   */
   async kill(ids: readonly string[]): Promise<string[]> {
     const killed = (await this.listUnfinished()).filter(({ id }) => ids.includes(id));
     // Killing a caller also kills its callee, and Restate then refuses to kill the callee a second time.

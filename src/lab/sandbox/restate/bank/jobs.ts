@@ -12,7 +12,10 @@ import {
 /** Long enough for a disaster to strike first, and short enough to have passed when most recoveries end. */
 const TIMER_MS = 6_000;
 
-/** Starts as many jobs of each kind as there are partitions. Resolves when all of them are waiting inside Restate. */
+/**
+ * Starts as many jobs of each kind as there are partitions. Resolves when all of them are waiting inside
+ * Restate.
+ */
 export async function startJobs(bank: Bank, kinds: readonly JobKind[] = JOB_KINDS): Promise<void> {
   const { ledger, clock } = bank;
   const count = ledger.partitions.length;
@@ -30,7 +33,10 @@ export async function startJobs(bank: Bank, kinds: readonly JobKind[] = JOB_KIND
   await Promise.all(started);
 }
 
-/** Starts jobs that wait until the client finishes them, then deploys a new version. The jobs stay pinned to the old one. */
+/**
+ * Starts jobs that wait until the client finishes them, then deploys a new version. The jobs stay pinned to
+ * the old one.
+ */
 export async function upgradeWithJobsInFlight(bank: Bank): Promise<void> {
   await startJobs(bank, ['promise', 'awakeable']);
   await bank.deployNextVersion();
@@ -59,7 +65,10 @@ async function startJob(bank: Bank, payment: Payment, kind: JobKind): Promise<vo
   payment.job = { kind, invocationId, waitingAt: clock.now(), ...status };
 }
 
-/** Gives the job what it waits for and awaits its result. Returns the version that finished it, or `null` if it did not finish. */
+/**
+ * Gives the job what it waits for and awaits its result. Returns the version that finished it, or `null` if
+ * it did not finish.
+ */
 export async function finishJob(
   bank: Bank,
   payment: Payment,

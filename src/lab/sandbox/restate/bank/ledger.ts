@@ -1,9 +1,14 @@
 import { z } from 'zod';
 
-/** How the payer's account delivers the money: by a call, by a one-way send, or by a send with a short delay. */
+/**
+ * How the payer's account delivers the money: by a call, by a one-way send, or by a send with a short delay.
+ */
 const deliverySchema = z.enum(['call', 'send', 'later']);
 
-/** A job is a payment that waits: for a workflow's durable promise, an awakeable, a timer, or the delay of a send. */
+/**
+ * A job is a payment that waits: for a workflow's durable promise, an awakeable, a timer, or the delay of a
+ * send.
+ */
 export const JOB_KINDS = ['promise', 'awakeable', 'timer', 'delayed'] as const;
 export type JobKind = (typeof JOB_KINDS)[number];
 
@@ -23,17 +28,23 @@ const paymentSchema = z.strictObject({
   from: z.string(),
   to: z.string(),
   delivery: deliverySchema,
-  /** The entry point that the client called. A `probe` is one of several payments in a single request to the account. */
+  /**
+   * The entry point that the client called. A `probe` is one of several payments in a single request to the
+   * account.
+   */
   via: z.enum(['account', 'teller', 'probe', 'job']),
   job: jobSchema.exactOptional(),
   begunAt: z.number(),
   acknowledgedAt: z.number().exactOptional(),
   /**
-   * The time at which a check found this payment damaged and attributed that to a stated loss. Later checks ignore the
-   * payment.
+   * The time at which a check found this payment damaged and attributed that to a stated loss. Later checks
+   * ignore the payment.
    */
   writtenOffAt: z.number().exactOptional(),
-  /** A stated loss may have included the record of its idempotency key, so repeating the request could run it again. */
+  /**
+   * A stated loss may have included the record of its idempotency key, so repeating the request could run it
+   * again.
+   */
   keyMayBeLost: z.literal(true).exactOptional(),
 });
 export type Payment = z.infer<typeof paymentSchema>;
@@ -44,7 +55,10 @@ export const ledgerSchema = z.strictObject({
   partitions: z.array(z.strictObject({ customer: z.string(), merchant: z.string() })),
   /** The newest deployment. */
   version: z.number().int().min(1),
-  /** Counts the programs that have used this ledger. It is part of each payment id, so that a crash cannot cause an id to be reused. */
+  /**
+   * Counts the programs that have used this ledger. It is part of each payment id, so that a crash cannot
+   * cause an id to be reused.
+   */
   session: z.number().int().min(0),
   payments: z.array(paymentSchema),
 });
@@ -92,8 +106,8 @@ export interface Route {
 }
 
 /**
- * Adds a payment to the ledger. Customers pay merchants, and merchants pay customers only by one-way sends. A merchant therefore
- * never waits for another account, and calls cannot deadlock.
+ * Adds a payment to the ledger. Customers pay merchants, and merchants pay customers only by one-way sends. A
+ * merchant therefore never waits for another account, and calls cannot deadlock.
  */
 export function addPayment(ledger: Ledger, route: Route, begunAt: number): Payment {
   const { delivery, via } = route;
@@ -121,7 +135,10 @@ const MIX = [
   ['send', 'account'],
 ] as const;
 
-/** The route of the load's next payment. The load cycles through all pairs of partitions and all kinds of payment. */
+/**
+ * The route of the load's next payment. The load cycles through all pairs of partitions and all kinds of
+ * payment.
+ */
 export function nextRoute({ partitions, payments }: Ledger): Route {
   const [turn, count] = [payments.length, partitions.length];
   const [delivery, via] = MIX[turn % MIX.length] ?? MIX[0];

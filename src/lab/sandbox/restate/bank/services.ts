@@ -13,8 +13,8 @@ import {
 import type { Book, OrderRequest, OrderStatus, Transfer } from './ledger.ts';
 
 /**
- * The bank's Restate services. The handlers deliberately do not deduplicate: if Restate runs a payment twice or drops a message,
- * the books show it.
+ * The bank's Restate services. The handlers deliberately do not deduplicate: if Restate runs a payment twice
+ * or drops a message, the books show it.
  */
 
 interface Account {
@@ -64,7 +64,10 @@ async function pay(context: Context, transfer: Transfer): Promise<void> {
   await context.objectClient<Account>(ACCOUNT, transfer.from).pay([transfer]);
 }
 
-/** A service without a key. Restate derives the partition of its invocations from the idempotency key and the cluster's features. */
+/**
+ * A service without a key. Restate derives the partition of its invocations from the idempotency key and the
+ * cluster's features.
+ */
 function tellerService(version: number) {
   return service({
     name: 'teller',

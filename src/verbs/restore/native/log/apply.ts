@@ -43,10 +43,10 @@ interface RestoreInput extends Applying<RestorePlan> {
 }
 
 /**
- * The loss of the last loglet is recorded before anything depends on its end, so that every client starts the successor
- * there. The log then continues in a new loglet, because only an ended segment can become an archive. The chain names
- * each manifest by its digest, and no other manifest is trusted. A repeated run has the same result, because the chain
- * keeps the earlier changes and each manifest has the same bytes.
+ * The loss of the last loglet is recorded before anything depends on its end, so that every client starts the
+ * successor there. The log then continues in a new loglet, because only an ended segment can become an
+ * archive. The chain names each manifest by its digest, and no other manifest is trusted. A repeated run has
+ * the same result, because the chain keeps the earlier changes and each manifest has the same bytes.
  */
 function restoreSteps(
   plan: Draft<RestorePlan>,
@@ -59,7 +59,9 @@ function restoreSteps(
     steps: [
       last && {
         name: 'record the loss',
-        describe: `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, and that any entries acknowledged after that are given up.`,
+        describe:
+          `Record in the chain that segment ${last.index} of log ${logId} ends at ${last.end}, ` +
+          'and that any entries acknowledged after that are given up.',
         run: (input) => recordLoss(input, last),
       },
       last && {
@@ -70,13 +72,17 @@ function restoreSteps(
       ...manifests.map(([segment, manifest]) =>
         manifest.from<RestoreInput>({
           name: `segment ${segment.index}: write the manifest`,
-          describe: `List the ${segment.objects} objects (${segment.bytes} bytes) of segment ${segment.index} in a manifest, unless one exists already.`,
+          describe:
+            `List the ${segment.objects} objects (${segment.bytes} bytes) of segment ` +
+            `${segment.index} in a manifest, unless one exists already.`,
           run: (input) => writeManifest(input, segment),
         }),
       ),
       installed.from({
         name: 'install the archive',
-        describe: `Update the chain by compare-and-set, so that segment ${segments.map(({ index }) => index).join(', ')} of log ${logId} is read from ${repository.url}.`,
+        describe:
+          'Update the chain by compare-and-set, so that segment ' +
+          `${segments.map(({ index }) => index).join(', ')} of log ${logId} is read from ${repository.url}.`,
         run: async (input) => {
           const digests = new Map(manifests.map(([{ logletId }, { value }]) => [logletId, value.digest]));
           const effect = 'The repository is unchanged, and the segments are read as before.';
@@ -113,7 +119,10 @@ async function recordLoss(input: RestoreInput, segment: RestoredSegment): Promis
   });
 }
 
-/** Servers that have returned since planning may hold acknowledged entries beyond the planned end of the loglet. */
+/**
+ * Servers that have returned since planning may hold acknowledged entries beyond the planned end of the
+ * loglet.
+ */
 async function assertStillLost(
   { cluster, plan }: RestoreInput,
   { logletId, end, missing }: RestoredSegment,
@@ -127,7 +136,8 @@ async function assertStillLost(
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   if (isSealable && findRolledBackTail(last, answers, end) !== undefined) {
-    // A loglet that was rolled back may still take appends, and the archive would hide any that followed the plan.
+    // A loglet that was rolled back may still take appends, and the archive would hide any that followed the
+    // plan.
     const sealed = (await storesOf(last, cluster.logServers).seal(chain.generation)).copies;
     const tails = sealed.map(({ serverId, state }) => tailAnswer(serverId, state));
     const tail = findRolledBackTail(last, tails, end);
@@ -182,7 +192,10 @@ function withArchives(
   return changed.length === 0 ? undefined : withSegments(chain, changed);
 }
 
-/** Throws if the restored chain would leave no room in the MetaStore. Every archive adds a digest to the chain. */
+/**
+ * Throws if the restored chain would leave no room in the MetaStore. Every archive adds a digest to the
+ * chain.
+ */
 export function assertRestoreFits(plan: RestorePlan, chain: Chain, limit: RegisterLimit | undefined): void {
   const ended = { ...plan, segments: plan.segments.filter(({ place }) => place === 'ended') };
   // The manifests do not exist yet. Any other random digest takes the same space.
@@ -246,13 +259,16 @@ function toAcceptedLoss(plan: RestorePlan, logletId: string, from: bigint): Acce
 
 function outOfDate(plan: RestorePlan, what: string): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `Log ${plan.logId} changed after this restore was planned: ${what}. Completed steps remain in effect; nothing else was changed.`,
+    message:
+      `Log ${plan.logId} changed after this restore was planned: ${what}. ` +
+      'Completed steps remain in effect; nothing else was changed.',
     context: { logId: plan.logId },
   });
 }
 
 /**
- * Reads both ends of every span through the log, as a client would. The bytes in between were checked during planning.
+ * Reads both ends of every span through the log, as a client would. The bytes in between were checked during
+ * planning.
  */
 async function readBack({ cluster, plan }: RestoreInput): Promise<void> {
   const ctx = logContext(cluster, plan.logId);
@@ -268,7 +284,9 @@ async function readBack({ cluster, plan }: RestoreInput): Promise<void> {
 async function assertReadable(ctx: LogContext, span: Span): Promise<void> {
   for await (const entry of read(ctx, span)) if (entry.position === span.from) return;
   throw new DrError('E_CONTRADICTION', {
-    message: `Position ${span.from} of log ${ctx.logId} was restored, but cannot be read through the log. The chain refers to the archive; the repository is unchanged.`,
+    message:
+      `Position ${span.from} of log ${ctx.logId} was restored, but cannot be read through the log. ` +
+      'The chain refers to the archive; the repository is unchanged.',
     hint: 'Run `vlog-dr verify`.',
   });
 }
@@ -299,7 +317,8 @@ export const restoreKind: PlanKind<RestorePlan> = {
     return {
       results: { result: { logId: plan.logId, ...done, restored, lost } },
       text: listOf(
-        `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ${plan.repository.url}, since version ${done.version}.`,
+        `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ` +
+          `${plan.repository.url}, since version ${done.version}.`,
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
         done.extended && 'The log continues in a new loglet.',
       ).join('\n'),
@@ -325,7 +344,8 @@ function segmentText(segment: RestoredSegment): string[] {
   return listOf(
     `  ${index}  ${range}  ${logletId}`,
     `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
-    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} (${objects} objects, ${bytes} bytes)`,
+    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} (${objects} objects, ` +
+      `${bytes} bytes)`,
     left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
   );
 }

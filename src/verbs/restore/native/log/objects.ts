@@ -10,7 +10,9 @@ export function namesDigest(objects: readonly DataObject[]): string {
   return digestOf(objects.map(({ sha256 }) => sha256));
 }
 
-/** Reads the entries of an object. Returns `undefined` if the object is missing or does not match its digest. */
+/**
+ * Reads the entries of an object. Returns `undefined` if the object is missing or does not match its digest.
+ */
 export async function readSound(
   archive: LogArchive,
   { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },

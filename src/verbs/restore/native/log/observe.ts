@@ -26,8 +26,8 @@ import { namesDigest, readSound } from './objects.ts';
 import type { RestorePlan, RestoreState, SegmentInNeed } from './plan.ts';
 
 /**
- * Finds the loglets whose end is final. Either the servers show that now, or a manifest does, since a manifest is
- * written only after the end was seen to be final. Every loglet before a final one is final too.
+ * Finds the loglets whose end is final. Either the servers show that now, or a manifest does, since a
+ * manifest is written only after the end was seen to be final. Every loglet before a final one is final too.
  */
 async function finalLoglets(
   archive: LogArchive,
@@ -72,8 +72,8 @@ export async function observeAndPlan(
 }
 
 /**
- * Trusts the servers' reports of their copies, but checks every byte in the repository, because the verdict depends on
- * it. Changes nothing.
+ * Trusts the servers' reports of their copies, but checks every byte in the repository, because the verdict
+ * depends on it. Changes nothing.
  */
 async function observeRestore(
   deps: { readonly archive: LogArchive; readonly cluster: Cluster; readonly repositoryId: string },
@@ -136,8 +136,8 @@ const READS = 4;
 const MAX_POSITION = (1n << 63n) - 1n;
 
 /**
- * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and other objects
- * with the same positions are used instead.
+ * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and
+ * other objects with the same positions are used instead.
  */
 async function readHeld(
   archive: LogArchive,
@@ -186,9 +186,10 @@ async function soundObjects(
 }
 
 /**
- * Finds the first position at which two objects differ. The entries of a loglet never change, so objects that cover the
- * same positions must hold the same entries, no matter who backed them up. If they differ, one is forged, and we cannot
- * tell which. The check is cheap, because it compares only the few objects that were not chosen.
+ * Finds the first position at which two objects differ. The entries of a loglet never change, so objects that
+ * cover the same positions must hold the same entries, no matter who backed them up. If they differ, one is
+ * forged, and we cannot tell which. The check is cheap, because it compares only the few objects that were
+ * not chosen.
  */
 async function whereTheyDiffer(
   archive: LogArchive,

@@ -36,8 +36,8 @@ const restoredSegmentSchema = z.strictObject({
   objects: z.number().int().min(0),
   bytes: z.number().int().min(0),
   /**
-   * The digest of the names of the objects that were read. If the apply step finds different objects, it checks them
-   * before it lists them in a manifest.
+   * The digest of the names of the objects that were read. If the apply step finds different objects, it
+   * checks them before it lists them in a manifest.
    */
   objectsRead: digestSchema,
   /** The keys of objects that were not used because they are missing or do not match their digest. */
@@ -77,7 +77,10 @@ export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
   }),
 });
 
-/** A segment that the servers cannot supply completely, and the parts that the repository holds. It is plain data. */
+/**
+ * A segment that the servers cannot supply completely, and the parts that the repository holds. It is plain
+ * data.
+ */
 export interface SegmentInNeed
   extends Pick<
     RestoredSegment,
@@ -99,7 +102,8 @@ export interface RestoreState {
   readonly isSigned: boolean;
   readonly segments: readonly SegmentInNeed[];
   /**
-   * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to be ended.
+   * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to
+   * be ended.
    */
   readonly noPlace?: string;
 }
@@ -115,9 +119,9 @@ interface RestorePlanInput {
 }
 
 /**
- * Plans which segments will be read from the repository (protocol §9). This is safe because only determined entries are
- * ever backed up, so an object holds the same entries as its loglet. Entries are restored only below an end that is
- * final, or that this restore makes final. Pure.
+ * Plans which segments will be read from the repository (protocol §9). This is safe because only determined
+ * entries are ever backed up, so an object holds the same entries as its loglet. Entries are restored only
+ * below an end that is final, or that this restore makes final. Pure.
  */
 export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
   const { cluster, state, final, barred, acceptLoss } = input;
@@ -157,7 +161,8 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
       ...(problems.length > 0 ? [] : losing.map(describeLoss)),
       ...segments.filter(({ damaged }) => damaged.length > 0).map(describeDamage),
       deferred &&
-        `The last segment, ${deferred.index}, is not restored now, because the log could not continue afterwards. ${noPlace}`,
+        `The last segment, ${deferred.index}, is not restored now, ` +
+          `because the log could not continue afterwards. ${noPlace}`,
     ),
     needs,
     given,
@@ -176,7 +181,8 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
   const end = segment.end ?? chooseEnd(chain, need);
   const wanted = { from, to: end };
   const held = from < end ? within(wanted, need.held) : [];
-  // In the last loglet, the positions between the reachable servers' tail and the end of the backup are missing too.
+  // In the last loglet, the positions between the reachable servers' tail and the end of the backup are
+  // missing too.
   const reached = need.reached !== undefined && need.reached > from ? need.reached : from;
   const beyond = place === 'last' && reached < end ? [{ from: reached, to: end }] : [];
   const missing = union([...need.missing, ...beyond].flatMap((gap) => within(gap, [wanted])));
@@ -187,8 +193,9 @@ function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
 }
 
 /**
- * Chooses the end of the last loglet, after every entry that a reachable server or the repository holds. Entries in the
- * repository were committed, so the log must not continue below them. An end that is already recorded is kept.
+ * Chooses the end of the last loglet, after every entry that a reachable server or the repository holds.
+ * Entries in the repository were committed, so the log must not continue below them. An end that is already
+ * recorded is kept.
  */
 function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Position {
   if (segment.loss !== undefined) return segment.loss.from;
@@ -204,7 +211,10 @@ function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string
   const where = segments.map(({ index }) => index).join(', ');
   const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
   const continueLog = ` If no old disk has them either, run \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
-  return `The repository holds none of the missing entries of segment ${where}: ${ranges(missing) || 'their number is unknown'}.${isLost ? continueLog : ''}`;
+  return (
+    `The repository holds none of the missing entries of segment ${where}: ` +
+    `${ranges(missing) || 'their number is unknown'}.${isLost ? continueLog : ''}`
+  );
 }
 
 function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
@@ -215,17 +225,25 @@ function describeLoss({ index, place, left, end, silent }: RestoredSegment): str
       : [];
   const who =
     silent.length > 0
-      ? ` ${silent.join(', ')} may still have them: if possible, bring one of these servers back instead of continuing.`
+      ? ` ${silent.join(', ')} may still have them: if possible, ` +
+        'bring one of these servers back instead of continuing.'
       : '';
   return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
 }
 
 function describeDifference({ segment, differs }: SegmentInNeed): string {
-  return `Two objects in the repository hold different entries at position ${differs} of segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. Bring back a server of the segment, or delete the object that was not written by a backup.`;
+  return (
+    `Two objects in the repository hold different entries at position ${differs} of ` +
+    `segment ${segment.index}. One of them is forged, and vlog-dr cannot determine which. ` +
+    'Bring back a server of the segment, or delete the object that was not written by a backup.'
+  );
 }
 
 function describeDamage({ index, damaged }: RestoredSegment): string {
-  return `In segment ${index}, ${damaged.length} objects are damaged or missing, and are not used: ${damaged.join(', ')}.`;
+  return (
+    `In segment ${index}, ${damaged.length} objects are damaged or missing, ` +
+    `and are not used: ${damaged.join(', ')}.`
+  );
 }
 
 function listAssumptions(
@@ -236,10 +254,12 @@ function listAssumptions(
   const positions = positionsIn(helped.flatMap(({ held }) => held));
   const last = helped.find(({ place }) => place === 'last');
   return listOf(
-    `The ${positions} restored entries remain in ${url}. Readers read them from there from now on, and no other copy exists.`,
+    `The ${positions} restored entries remain in ${url}. ` +
+      'Readers read them from there from now on, and no other copy exists.',
     ...unsignedAssumption({ isSigned }),
     last !== undefined &&
       last.silent.length > 0 &&
-      `${last.silent.join(', ')} are permanently cut off. If one of them served clients that still have the old chain, the log would fork.`,
+      `${last.silent.join(', ')} are permanently cut off. ` +
+        'If one of them served clients that still have the old chain, the log would fork.',
   );
 }

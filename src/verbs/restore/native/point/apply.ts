@@ -40,7 +40,10 @@ interface PointApply extends Applying<RestorePointPlan> {
 /** The number of logs that are restored concurrently. Each holds two objects in memory. */
 const AT_A_TIME = 4;
 
-/** A server that is busy with the other logs may appear unreachable. A retry skips the entries already written. */
+/**
+ * A server that is busy with the other logs may appear unreachable. A retry skips the entries already
+ * written.
+ */
 const RETRYING = { attempts: 5, everyMs: (sleeps: number) => 1_000 * (sleeps + 1) };
 
 function mayPass(error: unknown): boolean {
@@ -55,7 +58,8 @@ function restoreSteps({ logs }: Draft<RestorePointPlan>): Procedure<PointApply, 
       name: encodeLogStep({ logId, action: 'restore' }),
       describe:
         state === 'to restore'
-          ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, then accept appends starting at ${end}.`
+          ? `Write the entries ${from} to ${end} of log ${logId} (${bytes} bytes) to new servers, ` +
+            `then accept appends starting at ${end}.`
           : `Let log ${logId} accept appends. Its entries are already restored.`,
       run: async ({ cluster, archive, point, progress }) => {
         const log = point.logs.find((one) => one.logId === logId);
@@ -97,9 +101,11 @@ interface Refill {
  * Recreates a log in an empty cluster as it was at a restore point (protocol §10):
  *
  *   1. Create a first loglet and seal it while it is empty, so that no client can append to it.
- *   2. Write the entries to every store of its nodeset. A resumed run finds the loglet by its name and continues.
+ *   2. Write the entries to every store of its nodeset. A resumed run finds the loglet by its name and
+ *      continues.
  *   3. Only then write the register, so that a visible log is always complete.
- *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does this.
+ *   4. Continue the log in a second loglet. If the run is killed first, the next client that appends does
+ *      this.
  */
 async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   const { cluster, log, pointId } = refill;
@@ -118,7 +124,10 @@ async function refillLog(refill: Refill): Promise<{ readonly end: Position }> {
   return await continueLog(ctx, assertRestoredFrom(current, pointId), log.end);
 }
 
-/** Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is gone. */
+/**
+ * Provisions the first loglet. It reuses the loglet of an earlier run, unless one of that loglet's stores is
+ * gone.
+ */
 async function begin({ cluster, pointId, log }: Refill, ctx: LogContext): Promise<Descriptor> {
   const { clusterId, logServers } = cluster;
   const live = await probeServers(ctx, clusterId);
@@ -160,8 +169,8 @@ async function fill(refill: Refill, descriptor: Descriptor, copies: readonly Cop
 const CHUNK = { bytes: 4 * 1024 * 1024, entries: 8_192 };
 
 /**
- * Yields the entries from a position on, in chunks that fit one request. Every manifest and object is checked against
- * its digest.
+ * Yields the entries from a position on, in chunks that fit one request. Every manifest and object is checked
+ * against its digest.
  */
 async function* readChunks({ archive, log }: Refill, from: Position): AsyncGenerator<readonly Entry[]> {
   let next = from;
@@ -193,8 +202,8 @@ function* toPieces(entries: readonly Entry[]): Generator<readonly Entry[]> {
 }
 
 /**
- * No client can have appended to the first loglet, so it ends after the restored entries, whichever client reconfigures
- * the log.
+ * No client can have appended to the first loglet, so it ends after the restored entries, whichever client
+ * reconfigures the log.
  */
 async function continueLog(
   ctx: LogContext,
@@ -205,7 +214,9 @@ async function continueLog(
   const after = first && (await reconfigure(ctx, { suspect: first.logletId })).chain;
   if (after?.segments[0]?.end === end) return { end };
   throw new DrError('E_CONTRADICTION', {
-    message: `Log ${ctx.logId} was restored up to ${end}, but continued at ${after?.segments[0]?.end ?? 'no position'}.`,
+    message:
+      `Log ${ctx.logId} was restored up to ${end}, ` +
+      `but continued at ${after?.segments[0]?.end ?? 'no position'}.`,
   });
 }
 
@@ -220,7 +231,9 @@ function assertRestoredFrom(chain: Chain, pointId: string): Chain {
 
 function notEverywhere(logId: LogId, why: string): DrError {
   return new DrError('E_UNREACHABLE', {
-    message: `The entries of log ${logId} could not be written to all of its servers: ${why}. The log does not exist yet. The entries written so far are kept, and the next attempt reuses them.`,
+    message:
+      `The entries of log ${logId} could not be written to all of its servers: ${why}. ` +
+      'The log does not exist yet. The entries written so far are kept, and the next attempt reuses them.',
     hint: 'Start the servers listed above, and resume the run.',
   });
 }
@@ -237,7 +250,9 @@ export const restorePointKind: PlanKind<RestorePointPlan> = {
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     return {
       results: { restored },
-      text: `OK: ${plan.cluster.name} has the ${restored.length} logs of ${pointTitle(plan.point)}, each restored up to that point. They accept appends.`,
+      text:
+        `OK: ${plan.cluster.name} has the ${restored.length} logs of ${pointTitle(plan.point)}, ` +
+        'each restored up to that point. They accept appends.',
       next: nextCommand('verify'),
       exit: EXIT.done,
     };

@@ -23,13 +23,13 @@ const plannedLogSchema = z.strictObject({
   objects: z.number().int().min(0),
   bytes: z.number().int().min(0),
   /**
-   * `there`: an earlier run restored the log. `to go on`: an earlier run restored its entries, but it does not accept
-   * appends yet.
+   * `there`: an earlier run restored the log. `to go on`: an earlier run restored its entries, but it does
+   * not accept appends yet.
    */
   state: z.enum(['to restore', 'to go on', 'there']),
   /**
-   * The repository also holds the entries from `end` up to this position. They are later than the point, and are not
-   * restored.
+   * The repository also holds the entries from `end` up to this position. They are later than the point, and
+   * are not restored.
    */
   laterTo: positionSchema.exactOptional(),
 });
@@ -90,7 +90,8 @@ export function draftRestorePoint(observed: PointState): Draft<RestorePointPlan>
 }
 
 const ASSUMPTIONS = [
-  'The lost cluster is gone or no longer in use. The restored cluster is a separate cluster, and the two are unaware of each other.',
+  'The lost cluster is gone or no longer in use. ' +
+    'The restored cluster is a separate cluster, and the two are unaware of each other.',
   'Data that applications keep outside the logs (snapshots, databases) is not newer than the restore point.',
 ];
 
@@ -118,7 +119,9 @@ function findProblems(observed: PointState): string[] {
   const { cluster, point, logs, registers, strangers, servers, complaints } = observed;
   if (cluster.clusterId === point.cluster.id)
     return [
-      'The configuration describes the cluster from which the restore point was taken. A restored cluster needs a new id, so that returning servers and clients of the lost cluster cannot mix with it.',
+      'The configuration describes the cluster from which the restore point was taken. ' +
+        'A restored cluster needs a new id, ' +
+        'so that returning servers and clients of the lost cluster cannot mix with it.',
     ];
   const taken = point.logs.filter(({ logId }) => {
     const first = registers.get(logId)?.segments[0];

@@ -61,11 +61,14 @@ interface Restoring extends Loading {
 /**
  * Builds a new cluster from the repository. The order matters:
  *
- *   - The snapshots are verified as they are copied. That comes first, so that damage is found while the nodes are empty.
- *   - The cluster is provisioned without partitions, and so gets a new fingerprint. Its snapshots and backups can then
- *     never be taken for those of the old cluster, and an old node that returns cannot join it.
- *   - Snapshots, records, epochs and chains are in place before the partition table, which starts the partitions.
- *   - Old records can tell a leader that its log may be trimmed beyond the restored snapshot, so new snapshots follow.
+ *   - The snapshots are verified as they are copied. That comes first, so that damage is found while the
+ *     nodes are empty.
+ *   - The cluster is provisioned without partitions, and so gets a new fingerprint. Its snapshots and backups
+ *     can then never be taken for those of the old cluster, and an old node that returns cannot join it.
+ *   - Snapshots, records, epochs and chains are in place before the partition table, which starts the
+ *     partitions.
+ *   - Old records can tell a leader that its log may be trimmed beyond the restored snapshot, so new
+ *     snapshots follow.
  */
 function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, RestoredCluster> {
   const [fingerprint, configUpdated] = [stepResult(z.string()), stepResult(z.boolean())];
@@ -84,7 +87,9 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       },
       {
         name: 'look again',
-        describe: `Continue only if the nodes are still empty${isCopy ? '' : ', and the old cluster shows no sign of life'}.`,
+        describe:
+          'Continue only if the nodes are still ' +
+          `empty${isCopy ? '' : ', and the old cluster shows no sign of life'}.`,
         isReadOnly: true,
         run: lookAgain,
       },
@@ -101,14 +106,17 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       },
       fingerprint.from({
         name: 'provision',
-        describe: `Provision a cluster without partitions, with a new fingerprint and ${isCopy ? 'only the mapped' : 'the old'} deployments.`,
+        describe:
+          'Provision a cluster without partitions, ' +
+          `with a new fingerprint and ${isCopy ? 'only the mapped' : 'the old'} deployments.`,
         run: provision,
       }),
       !isCopy &&
         hasOrigin.from({
           name: 'record the origin',
           describe:
-            'Link the new cluster to the earlier backups. The restore continues if the repository is read-only.',
+            'Link the new cluster to the earlier backups. ' +
+            'The restore continues if the repository is read-only.',
           run: (input: Restoring) => recordOrigin(input, fingerprint.value),
         }),
       isCopy &&
@@ -130,7 +138,8 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       destination !== undefined && {
         name: 'publish snapshots',
         describe:
-          'Make the copies the newest snapshots. The previous `latest.json` files are saved, and no snapshot is deleted.',
+          'Make the copies the newest snapshots. ' +
+          'The previous `latest.json` files are saved, and no snapshot is deleted.',
         run: (input) =>
           publishSnapshots(staging(input), { name: input.deps.name, fingerprint: BigInt(fingerprint.value) }),
       },
@@ -141,7 +150,9 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       },
       {
         name: 'write partitions',
-        describe: `Write the partition table. The partitions start, and call the ${isCopy ? 'mapped ' : ''}deployments.`,
+        describe:
+          'Write the partition table. ' +
+          `The partitions start, and call the ${isCopy ? 'mapped ' : ''}deployments.`,
         run: async (input) => {
           // Storing the records can take long, and a run may be resumed much later.
           if (isCopy) await assertOwnDestination(input, plan);
@@ -166,7 +177,8 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
         application.from({
           name: 'check messages',
           describe:
-            'Check that every partition accepts new messages, and list the invocations that can never finish.',
+            'Check that every partition accepts new messages, ' +
+            'and list the invocations that can never finish.',
           isNeeded: isServing,
           run: (input) => checkApplication(input, members.value),
         }),
@@ -235,8 +247,11 @@ async function awaitNodes(input: Restoring): Promise<Members> {
   if (plan.logs.some(({ from }) => from > 1n) && (await deps.cluster.snapshotRepository()) === 'none')
     throw new DrError('E_CONFIG', {
       message:
-        'The new nodes have no snapshot destination, so they cannot load the snapshots. They hold no data yet.',
-      hint: `Set \`worker.snapshots.destination = "${plan.destination}"\` in Restate’s configuration, restart the nodes, and resume the run.`,
+        'The new nodes have no snapshot destination, so they cannot load the snapshots. ' +
+        'They hold no data yet.',
+      hint:
+        `Set \`worker.snapshots.destination = "${plan.destination}"\` in Restate’s configuration, ` +
+        'restart the nodes, and resume the run.',
     });
   return membersStepSchema.parse(members);
 }

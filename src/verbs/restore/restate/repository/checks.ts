@@ -10,7 +10,9 @@ import { withDestination } from './destination.ts';
 import { findObstacles, listCandidates, type RestoreClusterPlan } from './plan.ts';
 import { observeNodes } from './target.ts';
 
-/** The conditions of a plan that a run checks again, because the plan may have been saved or the run resumed. */
+/**
+ * The conditions of a plan that a run checks again, because the plan may have been saved or the run resumed.
+ */
 
 interface Checking extends RestateContext {
   readonly plan: RestoreClusterPlan;
@@ -64,7 +66,10 @@ export async function assertOldClusterStopped(input: Checking): Promise<void> {
   });
 }
 
-/** A stopped node reveals nothing about its version, so the plan could not check the nodes that the run starts. */
+/**
+ * A stopped node reveals nothing about its version, so the plan could not check the nodes that the run
+ * starts.
+ */
 export async function checkStartedNodes(input: Checking): Promise<void> {
   const started = input.plan.nodes.flatMap(({ address, start }) => (start ? [{ address, name: start }] : []));
   const observed = await pollNodes(input, (nodes) => started.every(({ address }) => identAt(nodes, address)));

@@ -27,8 +27,8 @@ import {
 import { observeNodes } from './target.ts';
 
 /**
- * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from` says
- * otherwise, the volumes are preferred.
+ * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from`
+ * says otherwise, the volumes are preferred.
  */
 export async function usesVolumes(
   connection: RestateConnection,
@@ -47,14 +47,15 @@ export async function usesVolumes(
     parseTime(wanted) !== undefined;
   if (hasVolumeFlags && hasRepositoryFlags)
     throw usageError(
-      '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. A restore from the repository needs empty nodes.',
+      '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. ' +
+        'A restore from the repository needs empty nodes.',
     );
   if (hasVolumeFlags || hasRepositoryFlags) return hasVolumeFlags;
   const point = await findPoint(connection, wanted);
   if (point !== undefined && (await mayHaveVolumes(connection, point))) return true;
   if (wanted !== 'latest') return point?.base === undefined;
-  // Without a fingerprint or a backup there is no cluster to look for in the repository. The restore from volumes
-  // reports that problem.
+  // Without a fingerprint or a backup there is no cluster to look for in the repository. The restore from
+  // volumes reports that problem.
   const isKnown =
     connection.config.cluster.fingerprint !== undefined ||
     (await connection.backups?.clusters())?.length === 1;
@@ -83,8 +84,8 @@ async function select(
 
 /**
  * Selects a moment without downloading its snapshots, and passes it to `restore`, which must begin with
- * `stageSnapshots`. If anything is damaged, this selects again and reads every object. That finds an older base, or
- * names the latest moment that can really be restored.
+ * `stageSnapshots`. If anything is damaged, this selects again and reads every object. That finds an older
+ * base, or names the latest moment that can really be restored.
  */
 export async function restoreReadingOnce<T>(
   connection: RestateConnection,
@@ -124,7 +125,8 @@ export async function restoreFromRepository(
     const empty = observed.nodes.filter(({ state }) => state === 'empty');
     const search = describeSearch({ cluster, source: selection.source }, old, empty);
     const life = copy ? undefined : await findClusterSigns({ deps, clock: app.clock }, search);
-    // A saved plan may be applied with other credentials, and a running cluster's destination is never written.
+    // A saved plan may be applied with other credentials, and a running cluster's destination is never
+    // written.
     const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
     const use = { old, isCopy: copy !== undefined, testsWriting };
     const target = await withDestination(deps, observed, use);

@@ -10,7 +10,10 @@ import {
 } from '../../../../engines/restate/restore/copySchema.ts';
 import { pollUntil } from '../../../../system/retry.ts';
 
-/** `restore --as-copy`: the operator's mappings, and the check that the copy's nodes write to no place of the original. */
+/**
+ * `restore --as-copy`: the operator's mappings, and the check that the copy's nodes write to no place of the
+ * original.
+ */
 
 type Pair = readonly [from: string, to: string];
 
@@ -47,7 +50,9 @@ export function resolveMapping(old: FoundSet, request: CopyRequest): CopyMapping
     throw refusal('E_NOT_RESTORABLE', {
       message:
         'The backup stores its deployments in Restate’s compact encoding, which vlog-dr cannot rewrite.',
-      hint: 'Restore the copy without --map-deployment and --map-kafka, and register its deployments afterwards.',
+      hint:
+        'Restore the copy without --map-deployment and --map-kafka, ' +
+        'and register its deployments afterwards.',
     });
   }
   const deployments = applyPairs('--map-deployment', endpoints.deployments, request.deployments);
@@ -71,7 +76,8 @@ function applyPairs(flag: string, endpoints: readonly Mapped[], pairs: readonly 
     if (!endpoints.some((endpoint) => matches(endpoint, from))) {
       const known = endpoints.map((one) => (one.from === undefined ? one.id : `${one.id} (${one.from})`));
       throw usageError(
-        `${flag}: the restored moment does not have ${withoutPassword(from)}. It has ${known.join(', ') || 'none'}.`,
+        `${flag}: the restored moment does not have ${withoutPassword(from)}. ` +
+          `It has ${known.join(', ') || 'none'}.`,
       );
     }
     if (to.split(',').some((address) => taken.has(normalize(address))))
@@ -101,8 +107,8 @@ function checkKind(deployment: Mapped): Mapped {
 const REPORTING = { forMs: 60_000, everyMs: 250 };
 
 /**
- * Nodes that were configured like the original's would write their snapshots into its destination. They report their
- * settings only after they have joined, so this is checked before their partitions start.
+ * Nodes that were configured like the original's would write their snapshots into its destination. They
+ * report their settings only after they have joined, so this is checked before their partitions start.
  */
 export async function assertOwnDestination(
   { deps, clock }: RestateContext,

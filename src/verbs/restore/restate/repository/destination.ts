@@ -15,7 +15,10 @@ interface Use {
   readonly testsWriting?: boolean;
 }
 
-/** Adds the snapshot destination. A restore replaces its `latest.json` files, so no running cluster may depend on it. */
+/**
+ * Adds the snapshot destination. A restore replaces its `latest.json` files, so no running cluster may depend
+ * on it.
+ */
 export async function withDestination(deps: RestateDeps, target: Target, use: Use): Promise<Target> {
   const { partitionSnapshots: destination } = deps;
   if (destination === undefined) return target;
@@ -32,7 +35,8 @@ export async function withDestination(deps: RestateDeps, target: Target, use: Us
   }
   const problems = conflicts.map(
     (conflict) =>
-      `${destination.url} ${conflict}. Give the new nodes a snapshot destination of their own, and set \`partitionSnapshots\` to it.`,
+      `${destination.url} ${conflict}. Give the new nodes a snapshot destination of their own, ` +
+      'and set `partitionSnapshots` to it.',
   );
   if (use.testsWriting && problems.length === 0) problems.push(...(await testWriting(destination)));
   return { ...target, problems: [...target.problems, ...problems], destination: destination.url };
@@ -61,7 +65,8 @@ async function testWriting(destination: Repository): Promise<string[]> {
   const refusal = await attempt(() => destination.put(TEST_KEY, Uint8Array.of(0)), 'denied');
   if (isPortError(refusal))
     return [
-      `The restore copies the snapshots into ${destination.url}, but may not write there (${refusal.detail}). Give \`partitionSnapshots\` credentials that can write.`,
+      `The restore copies the snapshots into ${destination.url}, but may not write there ` +
+        `(${refusal.detail}). Give \`partitionSnapshots\` credentials that can write.`,
     ];
   await ignorePortError(() => destination.delete(TEST_KEY));
   return [];

@@ -49,7 +49,10 @@ export async function openSource(
   return { source, old: decodeSet('backup', `base ${base.id}`, registers).set };
 }
 
-/** The nodes that joined the new cluster, as stored in the journal. `dialled` is the address at which we reach a node. */
+/**
+ * The nodes that joined the new cluster, as stored in the journal. `dialled` is the address at which we reach
+ * a node.
+ */
 export const membersStepSchema = z.array(
   z.object({
     id: z.number(),

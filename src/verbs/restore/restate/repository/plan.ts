@@ -54,17 +54,28 @@ export const restoreClusterPlanSchema = z.strictObject({
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
   restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
-  /** Present with `--as-copy`. The copy has only the deployments and Kafka clusters that are mapped `to` another address. */
+  /**
+   * Present with `--as-copy`. The copy has only the deployments and Kafka clusters that are mapped `to`
+   * another address.
+   */
   copy: z
     .strictObject({ deployments: z.array(mappedSchema), kafkaClusters: z.array(mappedSchema) })
     .exactOptional(),
-  /** The state of the old clusters' archives, by fingerprint. An archive that keeps changing shows that its cluster runs. */
+  /**
+   * The state of the old clusters' archives, by fingerprint. An archive that keeps changing shows that its
+   * cluster runs.
+   */
   archiveMarks: z.record(z.string(), z.string()).exactOptional(),
   /** Restate's snapshot destination, from which the new nodes load the snapshots. */
   destination: z.string().exactOptional(),
-  /** The time of planning, in seconds. Epochs and versions start here, above those in the restored records. */
+  /**
+   * The time of planning, in seconds. Epochs and versions start here, above those in the restored records.
+   */
   plannedAt: timeSchema,
-  /** The new nodes. The first one provisions the cluster. `start` is the name of a stopped node that the run starts. */
+  /**
+   * The new nodes. The first one provisions the cluster. `start` is the name of a stopped node that the run
+   * starts.
+   */
   nodes: z.array(z.strictObject({ address: z.string(), start: z.string().exactOptional() })),
   logs: z.array(
     z.strictObject({
@@ -73,7 +84,10 @@ export const restoreClusterPlanSchema = z.strictObject({
       from: positionSchema,
       end: positionSchema,
       snapshotBytes: z.number().int().min(0),
-      /** Present for an unproven cut: how many sequence numbers the partition uses up before it sends a new message. */
+      /**
+       * Present for an unproven cut: how many sequence numbers the partition uses up before it sends a new
+       * message.
+       */
       fillers: z.strictObject({ count: positionSchema }).exactOptional(),
     }),
   ),
@@ -206,7 +220,8 @@ export function draftRestoreCluster(
       ...running.doubts.map(({ problem }) => problem),
       ...warnings,
       selection.proof === undefined &&
-        'The records do not prove that this cut is consistent, because messages between partitions were in flight.',
+        'The records do not prove that this cut is consistent, ' +
+          'because messages between partitions were in flight.',
     ),
     assumptions: listAssumptions(selection, target, request),
   };
@@ -228,13 +243,16 @@ export function findObstacles({ nodes, problems }: Target, clusterName: string):
   const occupied = list(({ state }) => state === 'old data' || state === 'in use');
   if (occupied !== '')
     return listOf(
-      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. Start nodes with empty data directories. If these nodes lost their disks and provisioned themselves, \`vlog-dr empty-nodes\` empties them.`,
+      `These nodes are not empty: ${occupied}. A restore from the repository never overwrites a node. ` +
+        'Start nodes with empty data directories. ' +
+        'If these nodes lost their disks and provisioned themselves, `vlog-dr empty-nodes` empties them.',
       PROVISIONING_ADVICE,
     );
   const usable = nodes.filter(({ state }) => state !== 'silent');
   if (usable.length === 0)
     return [
-      'No node is reachable. Start nodes with empty data directories and `auto-provision = false`, and list them in `addresses`.',
+      'No node is reachable. Start nodes with empty data directories and `auto-provision = false`, ' +
+        'and list them in `addresses`.',
     ];
   const misnamed = list((node) => (node.clusterName ?? clusterName) !== clusterName);
   const lacking = ROLES.filter((role) => !usable.some(({ roles }) => roles?.includes(role) ?? true));
@@ -246,7 +264,8 @@ export function findObstacles({ nodes, problems }: Target, clusterName: string):
 }
 
 const NO_DESTINATION =
-  'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';
+  'The new nodes load the snapshots from their snapshot destination. Set `worker.snapshots.destination` ' +
+  'in Restate’s configuration, and the same location as `partitionSnapshots` in ours.';
 
 function listAssumptions(selection: Selection, target: Target, request: Request): string[] {
   const { proof, replication, source, assumesIdleFrom, assumesClockAhead, uncheckedSnapshots } = selection;
@@ -257,15 +276,24 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
   );
   return listOf(
     proof === undefined &&
-      'The clocks of the old nodes agreed to within the time that one append takes, typically a few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. New work is not affected.',
+      'The clocks of the old nodes agreed to within the time that one append takes, typically a ' +
+        'few milliseconds. Otherwise a call or a send near this moment may be lost or may run twice. ' +
+        'New work is not affected.',
     assumesIdleFrom !== undefined &&
-      `The cluster did no work between ${new Date(assumesIdleFrom).toISOString()} and this moment. The readable records do not show that.`,
+      `The cluster did no work between ${new Date(assumesIdleFrom).toISOString()} and this moment. ` +
+        'The readable records do not show that.',
     assumesClockAhead === true &&
-      `The listed deployments and rules were already in force at this moment. They come from a base that is dated ${new Date(source.base.at).toISOString()}, but whose snapshots are older. Either the clock that dated it was ahead, or the partitions were idle and the base may have later changes.`,
+      'The listed deployments and rules were already in force at this moment. They come from a base that ' +
+        `is dated ${new Date(source.base.at).toISOString()}, but whose snapshots are older. Either the ` +
+        'clock that dated it was ahead, or the partitions were idle and the base may have later changes.',
     uncheckedSnapshots !== undefined &&
-      `No rollback of the old nodes’ volumes discarded records that are in the snapshots of these logs: ${uncheckedSnapshots.join(', ')}. The snapshots may be older than the base, and could not be compared with the logs.`,
+      'No rollback of the old nodes’ volumes discarded records that are in the snapshots of these logs: ' +
+        `${uncheckedSnapshots.join(', ')}. ` +
+        'The snapshots may be older than the base, and could not be compared with the logs.',
     request.copy === undefined &&
-      'The old cluster no longer runs. A cluster that is unreachable and has no follower shows no sign of life. The restored one calls the same deployments, and repeats the steps that came after this moment.',
+      'The old cluster no longer runs. ' +
+        'A cluster that is unreachable and has no follower shows no sign of life. ' +
+        'The restored one calls the same deployments, and repeats the steps that came after this moment.',
     [...(request.copy?.deployments ?? []), ...(request.copy?.kafkaClusters ?? [])].some(({ to }) => to) &&
       'The mapped addresses do not lead to production. The copy resumes its unfinished invocations there.',
     ...listVersionAssumptions(request.requirements, listCandidates(target)),
@@ -275,7 +303,8 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
     silent.length > 0 && `The unreachable nodes at ${silent.join(', ')} are left out.`,
     logServers.length > 0 &&
       logServers.length < copiesIn(replication) &&
-      `Fewer copies are acceptable: the old cluster kept ${copiesIn(replication)} of each record, and the new one keeps ${logServers.length}.`,
+      `Fewer copies are acceptable: the old cluster kept ${copiesIn(replication)} of each record, ` +
+        `and the new one keeps ${logServers.length}.`,
     ...unsignedAssumption(request),
   );
 }

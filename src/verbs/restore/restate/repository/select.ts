@@ -32,8 +32,8 @@ import type { Selection } from './plan.ts';
 /** Turns the value of `--to` into a checked cut. */
 
 /**
- * Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. A relative time
- * must have been made absolute before.
+ * Returns `undefined` if the text names a restore point. No name or id of a point looks like a time. A
+ * relative time must have been made absolute before.
  */
 export function parseTime(text: string): number | undefined {
   const moment = parseMoment(text);
@@ -102,7 +102,10 @@ export interface Selected {
   readonly old: FoundSet;
 }
 
-/** Reads everything that a point needs. Throws `E_NOT_RESTORABLE`, with the alternative, if an object is unusable. */
+/**
+ * Reads everything that a point needs. Throws `E_NOT_RESTORABLE`, with the alternative, if an object is
+ * unusable.
+ */
 export async function selectPoint(
   connection: RestateConnection,
   point: RestatePoint,
@@ -113,7 +116,9 @@ export async function selectPoint(
   if (point.base === undefined)
     throw refusal('E_NOT_RESTORABLE', {
       message: `The repository does not hold the data of restore point ${point.id}.`,
-      hint: `Restore it onto copies of the nodes’ volumes: \`vlog-dr restore --to ${point.id} --from volumes\`.`,
+      hint:
+        'Restore it onto copies of the nodes’ volumes: ' +
+        `\`vlog-dr restore --to ${point.id} --from volumes\`.`,
     });
   try {
     const named = { id: point.id, ...omitUndefined({ name: point.name }) };
@@ -125,7 +130,9 @@ export async function selectPoint(
   }
 }
 
-/** Reads everything that a point needs. Returns `undefined` if the repository does not hold the point's data. */
+/**
+ * Reads everything that a point needs. Returns `undefined` if the repository does not hold the point's data.
+ */
 export async function verifyPointData(
   connection: RestateConnection,
   { base, cluster }: RestatePoint,
@@ -140,8 +147,8 @@ export async function verifyPointData(
 }
 
 /**
- * `latest` chooses a proven cut automatically if that cut is at most this much earlier. The archive lags by about as
- * much anyway.
+ * `latest` chooses a proven cut automatically if that cut is at most this much earlier. The archive lags by
+ * about as much anyway.
  */
 const NEGLIGIBLE_MS = 1_000;
 
@@ -180,8 +187,8 @@ export async function selectTime(
 }
 
 /**
- * Searches the cluster that ran at the wanted time. An earlier release dated a restore by the operator's clock, so that
- * date decides only if no cluster's bases and records do.
+ * Searches the cluster that ran at the wanted time. An earlier release dated a restore by the operator's
+ * clock, so that date decides only if no cluster's bases and records do.
  */
 async function searchLineage(
   connection: RestateConnection,

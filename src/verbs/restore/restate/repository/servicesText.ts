@@ -20,7 +20,8 @@ export function describeServices(services: Services | undefined): string[] {
     lines.length > 0 ? 'Deployments at that moment:' : 'No deployment was registered at that moment.',
     ...truncateLines(lines),
     removed.length > 0 &&
-      `These deployments had been removed by then, so the invocations that are still pinned to them cannot continue: ${removed.join(', ')}.`,
+      'These deployments had been removed by then, ' +
+        `so the invocations that are still pinned to them cannot continue: ${removed.join(', ')}.`,
     rules.length > 0 && 'Rules at that moment:',
     ...truncateLines(rules.map((pattern) => `  ${pattern}`)),
   );

@@ -11,7 +11,8 @@ import { describeServices } from './servicesText.ts';
 const PROOFS = {
   barrier: 'proven. All logs were paused at this cut.',
   messages:
-    'proven. The records show that no message between partitions is lost or received without having been sent.',
+    'proven. The records show that no message between partitions is lost or received ' +
+    'without having been sent.',
 } as const;
 
 export function restoreClusterText(plan: RestoreClusterPlan): string {
@@ -20,9 +21,11 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
     point === undefined ? formatTime(at) : `restore point ${pointTitle(point)}, ${formatTime(at)}`;
   return listOf(
     titleOf(plan, `restore ${plan.copy ? 'a copy ' : ''}from the repository to ${moment}`),
-    `Verdict: ${proof === undefined ? 'UNPROVEN. The logs are cut by the times in their records.' : PROOFS[proof]}`,
+    'Verdict: ' +
+      `${proof === undefined ? 'UNPROVEN. The logs are cut by the times in their records.' : PROOFS[proof]}`,
     nearestProven !== undefined &&
-      `The nearest proven cut is ${durationText(at - nearestProven)} earlier, at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
+      `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
+        `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
     source.fingerprint !== plan.cluster.id &&
       `The data is that of cluster ${source.fingerprint}, which an earlier restore has replaced.`,
     plan.restate?.versions[0] !== undefined &&
@@ -41,7 +44,8 @@ export function restoreClusterText(plan: RestoreClusterPlan): string {
 
 function describeCopy({ deployments, kafkaClusters }: NonNullable<RestoreClusterPlan['copy']>): string[] {
   const describe = (kind: string, flag: string, { id, from, to }: (typeof deployments)[number]): string =>
-    `  ${kind} ${id}${from === undefined ? '' : ` (${from})`}: ${to === undefined ? `left out; ${flag} ${id}=ADDRESS keeps it` : `mapped to ${to}`}`;
+    `  ${kind} ${id}${from === undefined ? '' : ` (${from})`}: ` +
+    `${to === undefined ? `left out; ${flag} ${id}=ADDRESS keeps it` : `mapped to ${to}`}`;
   return [
     'The copy has only the deployments and subscriptions that are mapped. The repository is only read.',
     ...truncateLines(deployments.map((one) => describe('deployment', '--map-deployment', one))),
@@ -60,8 +64,10 @@ export function restoredClusterText(
   const { partitions, replication, application } = restored;
   const silent = partitions.filter(({ writable }) => !writable);
   return listOf(
-    `${silent.length === 0 ? 'OK' : 'WARN'}: the ${plan.copy ? 'copy' : 'cluster'} is restored to ${formatTime(plan.at)}, with replication ${formatReplication(replication)}.`,
-    `${partitions.length - silent.length} of ${partitions.length} partitions ${silent.some(({ isUnknown }) => isUnknown) ? 'were seen to ' : ''}answer calls.`,
+    `${silent.length === 0 ? 'OK' : 'WARN'}: the ${plan.copy ? 'copy' : 'cluster'} is restored to ` +
+      `${formatTime(plan.at)}, with replication ${formatReplication(replication)}.`,
+    `${partitions.length - silent.length} of ${partitions.length} partitions ` +
+      `${silent.some(({ isUnknown }) => isUnknown) ? 'were seen to ' : ''}answer calls.`,
     ...truncateLines(
       silent.map(
         ({ logId, ...why }) => `  Partition ${logId} ${describeUnconfirmed(why, 'does not answer yet')}.`,
@@ -82,14 +88,18 @@ function describeIdentity(
 ): string[] {
   if (plan.copy !== undefined)
     return [
-      `The copy has the fingerprint ${fingerprint}. ${configFile} still names the original, so the same command can restore the next copy.`,
+      `The copy has the fingerprint ${fingerprint}. ` +
+        `${configFile} still names the original, so the same command can restore the next copy.`,
       'To assess or back up the copy, give it a configuration and a repository of its own.',
     ];
   return listOf(
-    `The cluster has the new fingerprint ${fingerprint}${configUpdated ? `, which is now in ${configFile}` : ''}.`,
-    `Set \`cluster.fingerprint\` to it in every ${configUpdated ? 'other ' : ''}configuration of vlog-dr, and restart \`backup --follow\`.`,
+    `The cluster has the new fingerprint ${fingerprint}` +
+      `${configUpdated ? `, which is now in ${configFile}` : ''}.`,
+    `Set \`cluster.fingerprint\` to it in every ${configUpdated ? 'other ' : ''}configuration ` +
+      'of vlog-dr, and restart `backup --follow`.',
     !backedUp &&
-      `WARN: the new cluster has no backup, because ${plan.source.repository} could not be written. Run \`vlog-dr restore-point create\` with keys that can write.`,
+      `WARN: the new cluster has no backup, because ${plan.source.repository} could not be written. ` +
+        'Run `vlog-dr restore-point create` with keys that can write.',
     !backedUp &&
       plan.destination === undefined &&
       `To restore an earlier moment again, set \`cluster.fingerprint\` back to ${plan.cluster.id}.`,

@@ -49,8 +49,9 @@ function listRestored({ objects }: Draft<RestoreStatePlan>): PlannedObject[] {
 }
 
 /**
- * The values are durable before the first write, so an interrupted run can be resumed or undone without the repository.
- * Every write is conditional on the version that the operator reviewed, so repeating it is harmless.
+ * The values are durable before the first write, so an interrupted run can be resumed or undone without the
+ * repository. Every write is conditional on the version that the operator reviewed, so repeating it is
+ * harmless.
  */
 function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, readonly ObjectOutcome[]> {
   const [positions, rejected] = [stepResult(positionsSchema), stepResult(outcomesSchema)];
@@ -65,7 +66,9 @@ function restoreStateSteps(plan: Draft<RestoreStatePlan>): Procedure<Repairing, 
       }),
       rejected.from({
         name: STEPS.write,
-        describe: `Replace the state of ${plural(listRestored(plan).length, 'object')}, except for any that changes after this plan was made.`,
+        describe:
+          `Replace the state of ${plural(listRestored(plan).length, 'object')}, ` +
+          'except for any that changes after this plan was made.',
         run: writeValues,
       }),
       outcomes.from({
@@ -147,7 +150,8 @@ export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreSta
     steps: restoreStateSteps,
     text: (plan, out) => restoreStateText(plan, out),
     recap: (plan) => [
-      `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ${plan.service} is replaced. The run saves it first.`,
+      `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
+        `${plan.service} is replaced. The run saves it first.`,
     ],
     next: (plan, typed) =>
       missingFlags(plan).length > 0 ? sameCommand(typed, '--skip-changed') : nextByDecision(plan, typed),
@@ -162,7 +166,8 @@ export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreSta
         plan,
         'E_CONSENT_MISSING',
         (missing) =>
-          `Add --skip-changed to restore only the other objects, or accept the loss with ${missing.join(' ')}.`,
+          'Add --skip-changed to restore only the other objects, ' +
+          `or accept the loss with ${missing.join(' ')}.`,
       );
     },
     apply: async (plan, deps) => {
@@ -193,7 +198,9 @@ export function createRestoreStateKind(past?: ServiceState): PlanKind<RestoreSta
 
 export const restoreStateKind = createRestoreStateKind();
 
-/** The configuration need not name a fingerprint, and a staging copy has the same name and the same versions. */
+/**
+ * The configuration need not name a fingerprint, and a staging copy has the same name and the same versions.
+ */
 async function assertPlannedCluster(
   connection: RestateConnection,
   { cluster }: RestoreStatePlan,

@@ -34,7 +34,9 @@ const OF_CLUSTERS = [
 ] as const;
 const WAIT_MS = 60 * SECOND_MS;
 
-/** Throws if an option for objects is given without `--service`, because the whole cluster would be restored. */
+/**
+ * Throws if an option for objects is given without `--service`, because the whole cluster would be restored.
+ */
 export function restoresObjects(options: Options<'restore'>): boolean {
   if (options.has('service', 'undo')) return true;
   options.refuse([...SELECTING, ...APPLYING], 'needs --service');
@@ -53,7 +55,9 @@ interface Observed extends Candidates, Pick<StateRequest, 'service' | 'origin' |
   readonly resolved?: Readonly<Record<string, string>>;
 }
 
-/** `restore --to MOMENT --service NAME` and `restore --undo RUN_ID`: put state back into the running cluster. */
+/**
+ * `restore --to MOMENT --service NAME` and `restore --undo RUN_ID`: put state back into the running cluster.
+ */
 export async function restoreObjects(
   app: PlanApp,
   log: string | undefined,
@@ -149,8 +153,9 @@ async function observeRun(app: PlanApp, { connection, admin }: Live, runId: stri
 }
 
 /**
- * Values are shown to an operator who asked for the plan or is about to confirm it. The output of an unattended apply
- * is a log, and a playbook records the text of its steps, so neither contains them by default.
+ * Values are shown to an operator who asked for the plan or is about to confirm it. The output of an
+ * unattended apply is a log, and a playbook records the text of its steps, so neither contains them by
+ * default.
  */
 async function reviewAndApply(
   app: PlanApp,

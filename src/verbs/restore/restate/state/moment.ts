@@ -31,7 +31,9 @@ export async function resolveMoment(
   throw usageError(`${flag} takes a restore point or ${MOMENT_FORMS}, not ${JSON.stringify(text)}.`);
 }
 
-/** Like `resolveMoment`, for a flag that only limits a range, so that the repository need not cover its value. */
+/**
+ * Like `resolveMoment`, for a flag that only limits a range, so that the repository need not cover its value.
+ */
 export async function resolveTime(
   connection: RestateConnection,
   flag: string,
@@ -72,12 +74,16 @@ export async function openMoment(
   const queuedEdits = await listQueuedEdits(admin);
   for (const [service, own] of grouped(queuedEdits, (one) => one.service))
     connection.reporter.warn(
-      `The temporary node has not applied an edit of these objects of ${service}, so their past state may be wrong: ${listObjects(own.map(({ object }) => object))}.`,
+      `The temporary node has not applied an edit of these objects of ${service}, ` +
+        `so their past state may be wrong: ${listObjects(own.map(({ object }) => object))}.`,
     );
   return { selection, node, admin, queuedEdits };
 }
 
-/** Throws unless every partition has reached the moment, because a query would otherwise return an earlier state. */
+/**
+ * Throws unless every partition has reached the moment, because a query would otherwise return an earlier
+ * state.
+ */
 export function connectToPast({ cluster, adminUrl, problems }: PastNode): AdminClient {
   if (problems.length === 0) return new AdminClient(cluster, [adminUrl]);
   throw refusal('E_NOT_RESTORABLE', {
@@ -91,7 +97,9 @@ function withOwnHint(error: unknown): unknown {
   if (!(error instanceof DrError && error.code === 'E_NOT_RESTORABLE')) return error;
   const { problem: message, context } = error;
   const latest = context.latestRestorable;
-  const ranges = `${inlineCommand('backups list')} and ${inlineCommand('restore-point list')} show the available moments.`;
+  const ranges =
+    `${inlineCommand('backups list')} and ${inlineCommand('restore-point list')} ` +
+    'show the available moments.';
   const hint =
     typeof latest === 'number' ? `Repeat the command with ${formatTime(latest)}. ${ranges}` : ranges;
   return refusal('E_NOT_RESTORABLE', { message, hint, context, cause: error });

@@ -29,12 +29,12 @@ export interface PastNode extends Pick<ThrowAwayRestate, 'adminUrl' | 'cluster'>
 }
 
 /**
- * Returns a function that restores a cut into a temporary node. If that function throws `SnapshotDamage`, the node is
- * still empty, and the function can be called again with another cut.
+ * Returns a function that restores a cut into a temporary node. If that function throws `SnapshotDamage`, the
+ * node is still empty, and the function can be called again with another cut.
  *
- * Two independent measures keep the node away from the application: it is not given the register with the deployments
- * and Kafka subscriptions, and no partition gets a leader. Only a leader runs invocations, fires timers and takes
- * snapshots.
+ * Two independent measures keep the node away from the application: it is not given the register with the
+ * deployments and Kafka subscriptions, and no partition gets a leader. Only a leader runs invocations, fires
+ * timers and takes snapshots.
  */
 export function preparePastNode(
   opener: NodeOpener,

@@ -134,15 +134,18 @@ export function draftRestoreState(
         `Restate accepts state only for a registered service, so register a deployment of ${service} first.`,
       attention(
         risky.filter(({ status }) => status === 'changed again'),
-        `These objects have changes other than ${'runId' in origin ? 'that of the run' : 'the damage'}, which would be lost`,
+        `These objects have changes other than ${'runId' in origin ? 'that of the run' : 'the damage'}, ` +
+          'which would be lost',
       ),
       attention(
         risky.filter(({ status }) => status === 'unexplained'),
-        'The readable records do not explain the state of these objects, so restoring them may undo more than the damage',
+        'The readable records do not explain the state of these objects, ' +
+          'so restoring them may undo more than the damage',
       ),
       attention(
         restored.filter(({ wasBusy }) => wasBusy),
-        'A handler was running on these objects at the moment, so their past state may contain a part of its work',
+        'A handler was running on these objects at the moment, ' +
+          'so their past state may contain a part of its work',
       ),
       attention(missing, 'These objects have no state, neither at the moment nor now'),
     ),

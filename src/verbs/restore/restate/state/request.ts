@@ -48,7 +48,10 @@ const keyDocumentSchema = z.union([
     .transform(({ rows }) => rows.map(({ service_key: key, scope }) => ({ key, scope }))),
 ]);
 
-/** An empty list is an error, so that a failed command that produced the file is not taken for a successful repair. */
+/**
+ * An empty list is an error, so that a failed command that produced the file is not taken for a successful
+ * repair.
+ */
 export function parseKeyFile(name: string, content: string, scope: string | undefined): ObjectId[] {
   const text = content.replace(/^\uFEFF/, '');
   const objects = text.trimStart().startsWith('{')
@@ -67,12 +70,16 @@ function parseKeyDocument(name: string, text: string): z.infer<typeof keyDocumen
     return keyDocumentSchema.parse(JSON.parse(text));
   } catch {
     throw usageError(
-      `${name} is not the JSON result of \`history diff\`, or of a \`history query\` that selects service_key.`,
+      `${name} is not the JSON result of \`history diff\`, ` +
+        'or of a `history query` that selects service_key.',
     );
   }
 }
 
-/** Throws unless one of these clusters knows the service, so that a misspelt name is not reported as "no difference". */
+/**
+ * Throws unless one of these clusters knows the service, so that a misspelt name is not reported as "no
+ * difference".
+ */
 export async function assertServiceExists(service: string, admins: readonly AdminClient[]): Promise<void> {
   const known = new Set<string>();
   for (const list of [listKeyedServices, listServicesWithState])

@@ -20,14 +20,17 @@ export const valueSchema = z.union([z.object({ utf8: z.string() }), z.object({ h
 const { at, verdict, point, source, logs } = restoreClusterPlanSchema.shape;
 
 /**
- * `restore --service` and `restore --undo`. A plan is stored and passed around, so it holds only the versions of the
- * objects, which are hashes, and never their values.
+ * `restore --service` and `restore --undo`. A plan is stored and passed around, so it holds only the versions
+ * of the objects, which are hashes, and never their values.
  */
 export const restoreStatePlanSchema = z.strictObject({
   ...restateHead,
   kind: z.literal('restore-state'),
   service: z.string(),
-  /** The source of the restored values: a moment of the repository, or the values that an earlier run replaced. */
+  /**
+   * The source of the restored values: a moment of the repository, or the values that an earlier run
+   * replaced.
+   */
   origin: z.union([
     z.strictObject({ at, verdict, point, source, logs }),
     z.strictObject({ runId: z.string().regex(/^[0-9A-Z]{26}$/) }),
@@ -71,7 +74,9 @@ export const outcomesSchema = z.array(
 );
 export type ObjectOutcome = Frozen<z.infer<typeof outcomesSchema.element>>;
 
-/** The values in which two states of an object differ. `null` means that a state has no value of that name. */
+/**
+ * The values in which two states of an object differ. `null` means that a state has no value of that name.
+ */
 export const objectValuesSchema = z.object({
   ...objectIdShape,
   values: z.array(z.object({ name: z.string(), from: valueSchema.nullable(), to: valueSchema.nullable() })),

@@ -86,7 +86,8 @@ export function restoreStateText(
     ...summarizeDamage(objects),
     ...describeLeftOut(plan),
     plan.decision !== 'nothing to do' &&
-      'Only state is restored. Promises, timers, journals and queued calls stay as they are, and so do the effects of the undone calls on other objects and systems. Each object is restored on its own.',
+      'Only state is restored. Promises, timers, journals and queued calls stay as they are, and so do ' +
+        'the effects of the undone calls on other objects and systems. Each object is restored on its own.',
     ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
     missing.length > 0 &&
       `Requires: ${missing.join(' ')}, or --skip-changed to leave these objects as they are.`,
@@ -135,7 +136,8 @@ function describeLeftOut({ leftOut: { unchanged, undamaged, created }, origin }:
 const EXPLANATIONS: Readonly<Record<Exclude<Outcome, 'restored'>, string>> = {
   changed: 'These objects were written during the repair, and have kept that write',
   pending:
-    'The writes of these objects still wait behind a running handler. Restate will apply each unless the handler changes the object',
+    'The writes of these objects still wait behind a running handler. ' +
+    'Restate will apply each unless the handler changes the object',
   rejected: 'Restate rejected the writes of these objects',
 };
 

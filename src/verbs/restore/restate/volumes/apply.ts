@@ -62,12 +62,12 @@ const FILLING = { forMs: 120_000, everyMs: 250 };
  * Restarts a cluster at a restore point. The order matters:
  *
  *   - All nodes stop before any is changed, so that no part of the old cluster keeps running.
- *   - The copies of the metadata store and of the partitions' state are from different moments after the point, so they
- *     are set aside.
- *   - Nodes that wait for a store accept no records, but report what their logs hold. If records are missing, the run
- *     ends before any write.
- *   - The log-servers keep the records after the point. The new registers are backed up, because a rebuild from the
- *     log-servers alone would bring those records back.
+ *   - The copies of the metadata store and of the partitions' state are from different moments after the
+ *     point, so they are set aside.
+ *   - Nodes that wait for a store accept no records, but report what their logs hold. If records are missing,
+ *     the run ends before any write.
+ *   - The log-servers keep the records after the point. The new registers are backed up, because a rebuild
+ *     from the log-servers alone would bring those records back.
  *
  * Nothing is deleted, so a killed run can be resumed or started again with the same copies.
  */
@@ -89,7 +89,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
         nodeStep(
           name,
           `set aside ${name}`,
-          `Move ${store === 'builtin' ? 'the metadata store and ' : ''}the partition state aside in the volume copy of ${name}. Its logs stay in place.`,
+          `Move ${store === 'builtin' ? 'the metadata store and ' : ''}the partition state ` +
+            `aside in the volume copy of ${name}. Its logs stay in place.`,
           async (processControl, node, runId) => {
             await processControl.setMetadataAside(node, runId);
             await processControl.setPartitionsAside(node, runId);
@@ -107,7 +108,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       hasSnapshots && {
         name: 'partition snapshots',
         describe:
-          'Make Restate start its partitions from the snapshots taken before the restore point, and keep a copy of its current snapshot lists. Nothing is deleted.',
+          'Make Restate start its partitions from the snapshots taken before the restore point, ' +
+          'and keep a copy of its current snapshot lists. Nothing is deleted.',
         run: beginWithSnapshots,
       },
       retained.from({
@@ -117,7 +119,9 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       }),
       {
         name: 'fill',
-        describe: `Write the registers as of ${momentText(point.at)}. Each log ends where it ended then, and continues in a new segment.`,
+        describe:
+          `Write the registers as of ${momentText(point.at)}. ` +
+          'Each log ends where it ended then, and continues in a new segment.',
         run: (input) => fill(input, retained.value),
       },
       missing.from({
@@ -129,7 +133,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       backedUp.from({
         name: 'back up',
         describe:
-          'Back up these registers, because a rebuild from the log-servers alone would bring back the records that were left out.',
+          'Back up these registers, ' +
+          'because a rebuild from the log-servers alone would bring back the records that were left out.',
         run: backUp,
       }),
       tails.from({
@@ -140,7 +145,8 @@ function restoreSteps(plan: Draft<RestoreRegistersPlan>): Procedure<RestoreInput
       {
         name: 'freeze elections',
         describe:
-          'Freeze the leader elections that were frozen at the point. This comes last, so that leaders can be elected first.',
+          'Freeze the leader elections that were frozen at the point. ' +
+          'This comes last, so that leaders can be elected first.',
         isNeeded: (input) => findFrozenElections(setOf(input.point)).length > 0,
         run: (input) => freezeElections(input, findFrozenElections(setOf(input.point))),
       },
@@ -167,7 +173,9 @@ async function fill({ keep, clock, deps }: RestoreInput, keptAs: string): Promis
 function provisionedByAnother(): DrError {
   return new DrError('E_PLAN_OUT_OF_DATE', {
     message: 'Something else provisioned the nodes while they were waiting for the restored registers.',
-    hint: `${PROVISIONING_ADVICE} Then stop the nodes, put fresh copies of their volumes in place, and plan again.`,
+    hint:
+      `${PROVISIONING_ADVICE} Then stop the nodes, put fresh copies of their volumes in place, ` +
+      'and plan again.',
   });
 }
 
@@ -197,14 +205,22 @@ async function checkCopies(input: RestoreInput): Promise<readonly HeldLog[]> {
   const names = copies.filter(({ address }) => silent.includes(address)).map(({ name }) => name);
   if (names.length > 0)
     throw new DrError('E_UNREACHABLE', {
-      message: `${names.join(', ')} did not report which records their logs hold. No register was written; the nodes are waiting, and their logs are unchanged.`,
-      hint: `Check the output of the node. If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
+      message:
+        `${names.join(', ')} did not report which records their logs hold. ` +
+        'No register was written; the nodes are waiting, and their logs are unchanged.',
+      hint:
+        'Check the output of the node. ' +
+        `If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
     });
   const lacking = lackingText(logs);
   if (lacking.length === 0) return logs;
   throw new DrError('E_POSITIONS_LOST', {
-    message: `The copies lack records from before the restore point: ${lacking.join('; ')}. No register was written; the nodes are waiting, and their logs are unchanged.`,
-    hint: 'A copy taken before the restore point lacks the records written in between. Use copies taken after it, or choose an earlier point from `vlog-dr restore-point list`.',
+    message:
+      `The copies lack records from before the restore point: ${lacking.join('; ')}. ` +
+      'No register was written; the nodes are waiting, and their logs are unchanged.',
+    hint:
+      'A copy taken before the restore point lacks the records written in between. ' +
+      'Use copies taken after it, or choose an earlier point from `vlog-dr restore-point list`.',
   });
 }
 
@@ -296,10 +312,12 @@ function restoredRegistersText(
   const silent = logs.filter(({ writable }) => !writable);
   const thin = logs.filter((log) => log.thin.length > 0).map(({ logId }) => logId);
   return [
-    `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: the cluster is as it was on ${momentText(point.at)}.`,
+    `${silent.length + missing.length === 0 ? 'OK' : 'WARN'}: ` +
+      `the cluster is as it was on ${momentText(point.at)}.`,
     ...logs.map(({ logId, end, later, writable, ...why }) =>
       [
-        `  log ${logId}: every record before ${end} is there${later > 0n ? `; ${later} later ones are left out` : ''}.`,
+        `  log ${logId}: ` +
+          `every record before ${end} is there${later > 0n ? `; ${later} later ones are left out` : ''}.`,
         writable
           ? `Partition ${logId} answers calls.`
           : `Partition ${logId} ${describeUnconfirmed(why, 'DOES NOT ANSWER yet')}.`,
@@ -307,9 +325,11 @@ function restoredRegistersText(
     ),
     ...listOf(
       thin.length > 0 &&
-        `Some copies were missing or older than the restore point, so records of ${logsText(thin)} may be on one node only. Keep the copies until Restate has snapshots of these partitions.`,
+        `Some copies were missing or older than the restore point, so records of ${logsText(thin)} may ` +
+          'be on one node only. Keep the copies until Restate has snapshots of these partitions.',
       !backedUp &&
-        'WARN: the restored registers have no backup, so a later rebuild could bring back the records that were left out. Run `vlog-dr backup` with keys that can write.',
+        'WARN: the restored registers have no backup, so a later rebuild could bring back the ' +
+          'records that were left out. Run `vlog-dr backup` with keys that can write.',
     ),
     ...notJoined(missing),
   ].join('\n');

@@ -30,7 +30,10 @@ export async function observeForRestore(
   const own = BigInt(point.cluster.fingerprint);
   if (point.cluster.name !== name || own !== (fingerprint ?? own))
     throw refusal('E_WRONG_CLUSTER', {
-      message: `Restore point ${point.id} belongs to cluster ${point.cluster.name} (${point.cluster.fingerprint}), but the configuration describes ${name} (${fingerprint ?? 'fingerprint unknown'}).`,
+      message:
+        `Restore point ${point.id} belongs to cluster ` +
+        `${point.cluster.name} (${point.cluster.fingerprint}), ` +
+        `but the configuration describes ${name} (${fingerprint ?? 'fingerprint unknown'}).`,
     });
   const registers = decodeRegisters(point.registers);
   const { set, damaged } = decodeSet('backup', `restore point ${point.name ?? point.id}`, registers);
@@ -80,8 +83,13 @@ async function snapshotsLeft(
 ): Promise<ReadonlyMap<number, PartitionSnapshot>> {
   if (repository === undefined && known.length > 0)
     throw refusal('E_CONFIG', {
-      message: `Restate kept partition snapshots when restore point ${id} was created, but the configuration does not give their location. The partitions would start from the newest snapshots, which are later than the restore point.`,
-      hint: 'Add `partitionSnapshots: {url: s3://bucket/prefix}`, with the same location as `worker.snapshots.destination` in Restate’s configuration.',
+      message:
+        `Restate kept partition snapshots when restore point ${id} was created, ` +
+        'but the configuration does not give their location. ' +
+        'The partitions would start from the newest snapshots, which are later than the restore point.',
+      hint:
+        'Add `partitionSnapshots: {url: s3://bucket/prefix}`, ' +
+        'with the same location as `worker.snapshots.destination` in Restate’s configuration.',
     });
   if (repository === undefined) return new Map();
   const left = known.map(async ({ partitionId, newest }) =>
@@ -135,7 +143,9 @@ export async function verifyRestatePoint(deps: RestateDeps, found: FoundPoint): 
   if (copies.length === 0)
     return {
       problems: [],
-      unchecked: `No node is serving, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` checks the copies of the volumes before it writes anything.`,
+      unchecked:
+        `No node is serving, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` ` +
+        'checks the copies of the volumes before it writes anything.',
     };
   const held = await askForCopies(deps.cluster, { point, copies, logs });
   const lacking = lackingText(held.logs);
@@ -146,11 +156,14 @@ export async function verifyRestatePoint(deps: RestateDeps, found: FoundPoint): 
   if (silent.length > 0)
     return {
       problems: [],
-      unchecked: `The reachable nodes lack records (${lacking.join('; ')}), and ${silent.map(({ node }) => node.name).join(', ')} could not be queried.`,
+      unchecked:
+        `The reachable nodes lack records (${lacking.join('; ')}), ` +
+        `and ${silent.map(({ node }) => node.name).join(', ')} could not be queried.`,
     };
   return {
     problems: [
-      `The reachable nodes no longer hold all records up to the restore point: ${lacking.join('; ')}. It can be restored only from volume copies that were taken earlier.`,
+      `The reachable nodes no longer hold all records up to the restore point: ${lacking.join('; ')}. ` +
+        'It can be restored only from volume copies that were taken earlier.',
     ],
   };
 }

@@ -34,7 +34,8 @@ export const restoreRegistersPlanSchema = z.strictObject({
   store: z.enum(STORE_KINDS),
   hands: z.enum(['tool', 'operator']),
   /**
-   * The time of planning, in seconds. Values that no source records start here, above those of any earlier recovery.
+   * The time of planning, in seconds. Values that no source records start here, above those of any earlier
+   * recovery.
    */
   plannedAt: z.number().int().min(0),
   nodes: z.array(
@@ -43,8 +44,9 @@ export const restoreRegistersPlanSchema = z.strictObject({
       name: z.string(),
       address: z.string(),
       /**
-       * `told`: the node is on another host, so we rely on the operator's word that the copy is there. `missing`: the
-       * cluster starts without this node. `not needed`: the node has no logs, and starts empty.
+       * `told`: the node is on another host, so we rely on the operator's word that the copy is there.
+       * `missing`: the cluster starts without this node. `not needed`: the node has no logs, and starts
+       * empty.
        */
       copy: z.enum(['found', 'told', 'missing', 'not needed']),
       /** The node's current state: serving, waiting for a metadata store, or unreachable. */
@@ -151,7 +153,8 @@ export function draftRestore(
     problems: listOf(
       ...problems,
       serving.length > 0 &&
-        `${serving.join(', ')} ${inflect(serving.length, 'serves', 'serve')} calls now. Everything that the cluster has accepted since the restore point would be lost.`,
+        `${serving.join(', ')} ${inflect(serving.length, 'serves', 'serve')} calls now. ` +
+          'Everything that the cluster has accepted since the restore point would be lost.',
     ),
     assumptions: listAssumptions(observed),
   };
@@ -161,7 +164,9 @@ function unplacedIn({ nodes }: RestoreState): string[] {
   const unplaced = nodes.filter(({ hasPlace }) => !hasPlace).map(({ node }) => node.name);
   return listOf(
     unplaced.length > 0 &&
-      `The configuration does not specify where ${unplaced.join(', ')} ${inflect(unplaced.length, 'is', 'are')}. Add each node to \`nodes\`, with its name, address and dataDir.`,
+      `The configuration does not specify where ${unplaced.join(', ')} ` +
+        `${inflect(unplaced.length, 'is', 'are')}. ` +
+        'Add each node to `nodes`, with its name, address and dataDir.',
   );
 }
 
@@ -171,7 +176,9 @@ function strangersIn({ nodes, point }: RestoreState): string[] {
     const { nodeId, fingerprint } = marker;
     if (nodeId !== node.id && (nodeId !== undefined || node.roles.includes('log-server')))
       return [
-        `The directory of ${node.name} ${nodeId === undefined ? 'has no logs' : `is a copy of N${nodeId}`}, but ${node.name} is N${node.id}. Restore the copy of the node's own volume.`,
+        `The directory of ${node.name} ` +
+          `${nodeId === undefined ? 'has no logs' : `is a copy of N${nodeId}`}, ` +
+          `but ${node.name} is N${node.id}. Restore the copy of the node's own volume.`,
       ];
     return fingerprint === undefined || fingerprint === BigInt(point.cluster.fingerprint)
       ? []
@@ -188,11 +195,16 @@ function tooFewIn({ nodes, set }: RestoreState): string[] {
   if (canExtend(replication, there, all)) return [];
   const names = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
   return [
-    `There is no copy of ${names.join(', ')}. The other nodes are too few for ${formatReplication(replication)}, so the cluster could not accept records. Restore the copies of more volumes.`,
+    `There is no copy of ${names.join(', ')}. ` +
+      `The other nodes are too few for ${formatReplication(replication)}, ` +
+      'so the cluster could not accept records. Restore the copies of more volumes.',
   ];
 }
 
-/** Reports logs with trimmed records that no remaining snapshot covers. Trimmed records survive only in snapshots. */
+/**
+ * Reports logs with trimmed records that no remaining snapshot covers. Trimmed records survive only in
+ * snapshots.
+ */
 export function trimmedIn({ set, snapshots }: RestoreState): string[] {
   const trimmed = [...(set.chains?.logs ?? [])].flatMap(([logId, segments]) => {
     const begins = segments[0]?.base ?? 1n;
@@ -200,7 +212,10 @@ export function trimmedIn({ set, snapshots }: RestoreState): string[] {
   });
   return listOf(
     trimmed.length > 0 &&
-      `Logs were already trimmed when the restore point was created (${trimmed.join(', ')}), and Restate no longer retains the partition snapshots from that time. Choose a later point. To keep points restorable, set \`worker.snapshots.num-retained\` in Restate’s configuration to the number of snapshots that it takes during the lifetime of a point.`,
+      `Logs were already trimmed when the restore point was created (${trimmed.join(', ')}), ` +
+        'and Restate no longer retains the partition snapshots from that time. Choose a later point. ' +
+        'To keep points restorable, set `worker.snapshots.num-retained` in Restate’s configuration ' +
+        'to the number of snapshots that it takes during the lifetime of a point.',
   );
 }
 
@@ -208,23 +223,31 @@ function takenIn({ store }: RestoreState): string[] {
   if (store.kind === 'builtin' || store.isEmpty) return [];
   return [
     store.kind === 'etcd'
-      ? 'The etcd is not empty, or is unreachable. The nodes would start with its current contents. Start an empty etcd on every address that the nodes’ configuration lists, and plan again.'
-      : 'The object store is not empty, or is not reachable through any node. The nodes would start with its current contents. Move those objects to another prefix, and plan again.',
+      ? 'The etcd is not empty, or is unreachable. The nodes would start with its current contents. ' +
+        'Start an empty etcd on every address that the nodes’ configuration lists, and plan again.'
+      : 'The object store is not empty, or is not reachable through any node. The nodes would start ' +
+        'with its current contents. Move those objects to another prefix, and plan again.',
   ];
 }
 
 function listAssumptions({ nodes, isSigned }: RestoreState): string[] {
   const missing = nodes.filter(({ copy }) => copy === 'missing').map(({ node }) => node.name);
   return listOf(
-    'Every copy is a point-in-time image of its volume, such as a volume snapshot. Nothing is written until the copies are confirmed to hold every record up to the restore point.',
-    'No one starts a node or runs `restatectl provision` until the restore is finished. Restate’s Kubernetes operator provisions a re-created cluster unless `spec.cluster.autoProvision` is false.',
+    'Every copy is a point-in-time image of its volume, such as a volume snapshot. ' +
+      'Nothing is written until the copies are confirmed to hold every record up to the restore point.',
+    'No one starts a node or runs `restatectl provision` until the restore is finished. Restate’s ' +
+      'Kubernetes operator provisions a re-created cluster unless `spec.cluster.autoProvision` is false.',
     ...unsignedAssumption({ isSigned }),
     missing.length > 0 &&
-      `${missing.join(', ')} never ${inflect(missing.length, 'comes', 'come')} back with an old volume, which would hold records that were given up.`,
+      `${missing.join(', ')} never ${inflect(missing.length, 'comes', 'come')} back with an old volume, ` +
+        'which would hold records that were given up.',
   );
 }
 
-/** The leader elections that the operator had frozen at the point. A restore unfreezes them until each partition has a leader. */
+/**
+ * The leader elections that the operator had frozen at the point. A restore unfreezes them until each
+ * partition has a leader.
+ */
 export function findFrozenElections({ epochs }: FoundSet): { partitionId: number; reason: string }[] {
   return epochs.flatMap(({ partitionId, freeze }) =>
     freeze === undefined ? [] : [{ partitionId, reason: freeze }],

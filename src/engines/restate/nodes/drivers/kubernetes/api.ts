@@ -37,8 +37,8 @@ export class KubernetesApi {
   #loaded: KubeConfig | undefined;
 
   /**
-   * Throws `E_CONFIG` if there is no usable kubeconfig. With `isLazy`, each call fails with `denied` instead, so that
-   * commands that never call the API work without credentials for it.
+   * Throws `E_CONFIG` if there is no usable kubeconfig. With `isLazy`, each call fails with `denied` instead,
+   * so that commands that never call the API work without credentials for it.
    */
   constructor(target: KubernetesTarget, { isLazy = false } = {}) {
     this.namespace = target.namespace;
@@ -179,14 +179,17 @@ function callIfFound<T>(what: string, request: () => Promise<T>): Promise<T | un
   return ignorePortError(() => call(what, request), 'notFound');
 }
 
-/** The cause is not attached, because a WebSocket's error refers to its request, which holds the credentials. */
+/**
+ * The cause is not attached, because a WebSocket's error refers to its request, which holds the credentials.
+ */
 function translate(what: string, error: unknown): PortError {
   if (error instanceof DrError)
     return new PortError('denied', { subject: what, message: `${error.message} ${error.hint}` });
   const reason = error instanceof ApiException ? statusMessage(error) : String((error as Error).message);
   const status =
     error instanceof ApiException ? error.code : Number(/server response: (\d+)/.exec(reason)?.[1]);
-  // An API server that is down says nothing about the pods, so it is never reported as an unreachable machine.
+  // An API server that is down says nothing about the pods, so it is never reported as an unreachable
+  // machine.
   return new PortError(FAILURES[status] ?? 'outcomeUnknown', { subject: what, message: reason });
 }
 

@@ -93,7 +93,9 @@ async function listMembers(
     );
   if (members.length > 0) return members;
   throw new DrError('E_USAGE', {
-    message: `Namespace ${namespace} has no StatefulSet${wanted === undefined ? '' : ` named ${wanted}`} that runs Restate pods. No file was written.`,
+    message:
+      `Namespace ${namespace} has no StatefulSet${wanted === undefined ? '' : ` named ${wanted}`} ` +
+      'that runs Restate pods. No file was written.',
     hint: "Restate's operator creates one namespace for each cluster, with the name of its RestateCluster.",
   });
 }
@@ -116,7 +118,10 @@ function asListed(member: Member, listed: readonly NodeLocation[]): Member {
   return { ...member, node: { ...member.node, name: found.name, address: normalAddress(found.address) } };
 }
 
-/** Looks for a node's directory on the volumes of the running pods. The pods of a StatefulSet all have the same layout. */
+/**
+ * Looks for a node's directory on the volumes of the running pods. The pods of a StatefulSet all have the
+ * same layout.
+ */
 async function findBaseDir(
   api: KubernetesApi,
   members: readonly Member[],

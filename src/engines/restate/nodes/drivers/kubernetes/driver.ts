@@ -21,12 +21,17 @@ interface KubernetesContext {
 /** The kubelet updates a pod's status at any time, which makes our own update fail with a conflict. */
 const UPDATING = { forMs: 60_000, everyMs: 100 };
 const HELPER_STARTING = { forMs: 3 * 60_000, everyMs: 250 };
-/** The scheduler may only be waiting for a volume to be created or bound, so a stuck helper gets a little time. */
+/**
+ * The scheduler may only be waiting for a volume to be created or bound, so a stuck helper gets a little
+ * time.
+ */
 const HELPER_STUCK_MS = 20_000;
 const HELPER_ENDING = { forMs: 60_000, everyMs: 250 };
 const SCALING = { forMs: 60 * 60_000, everyMs: 1_000 };
 
-/** The client opens exec and port-forward streams with GET. Newer API servers also require `create` for them. */
+/**
+ * The client opens exec and port-forward streams with GET. Newer API servers also require `create` for them.
+ */
 const PERMISSIONS = [
   ...['get', 'list', 'create', 'patch', 'delete'].map((verb) => [verb, 'pods'] as const),
   ['get', 'pods/exec'],
@@ -81,7 +86,8 @@ export class KubernetesDriver implements NodeDriver {
     });
     if (!(await this.#isScaledAway(name))) return;
     reporter.note(
-      `The StatefulSet of ${name} has too few replicas to run it. Raise \`spec.compute.replicas\` of the RestateCluster, or \`replicaCount\` of the Helm release. The run continues when you have.`,
+      `The StatefulSet of ${name} has too few replicas to run it. Raise \`spec.compute.replicas\` of ` +
+        'the RestateCluster, or `replicaCount` of the Helm release. The run continues when you have.',
     );
     if (!(await pollUntil(clock, SCALING, async () => !(await this.#isScaledAway(name)))))
       throw problem(name, 'its StatefulSet was not scaled up within an hour');
@@ -118,7 +124,10 @@ export class KubernetesDriver implements NodeDriver {
 
   explainStart(node: NodeLocation): string {
     const command = [...pods.kubectl(this.#context.target), 'patch', 'pod', pods.podName(node)];
-    return `Its pod stays Terminating until a run starts it, or until you run: ${shellText([...command, '-p', pods.RELEASE_PATCH])}`;
+    return (
+      'Its pod stays Terminating until a run starts it, or until you run: ' +
+      `${shellText([...command, '-p', pods.RELEASE_PATCH])}`
+    );
   }
 
   async #assertPermitted(): Promise<void> {

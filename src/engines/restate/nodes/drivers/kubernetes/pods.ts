@@ -7,9 +7,9 @@ import type { NodeLocation } from '../../../cluster.ts';
 /** Pure functions of Kubernetes objects. This module does not load the client. */
 
 /**
- * The finalizer that keeps a deleted pod's object, and so its name, until the node may start again. The kubelet stops
- * the containers as usual, but the StatefulSet cannot create a replacement. Neither the StatefulSet nor Restate's
- * operator has to be changed, so an interrupted recovery cannot leave them changed.
+ * The finalizer that keeps a deleted pod's object, and so its name, until the node may start again. The
+ * kubelet stops the containers as usual, but the StatefulSet cannot create a replacement. Neither the
+ * StatefulSet nor Restate's operator has to be changed, so an interrupted recovery cannot leave them changed.
  */
 export const HOLD = 'vlog-dr/keep-stopped';
 /** Marks a helper pod. The value is the name of the pod whose volume it mounts. */
@@ -95,8 +95,8 @@ export function podFromTemplate({ metadata: set, spec }: V1StatefulSet, name: st
 }
 
 /**
- * A pod that mounts the volumes of a node's pod, and does nothing. It has the node's image, user and placement, but not
- * its labels, so that no Service or StatefulSet selects it.
+ * A pod that mounts the volumes of a node's pod, and does nothing. It has the node's image, user and
+ * placement, but not its labels, so that no Service or StatefulSet selects it.
  */
 export function helperPod(pod: V1Pod, container: V1Container): V1Pod {
   const name = pod.metadata?.name ?? '';
@@ -108,7 +108,8 @@ export function helperPod(pod: V1Pod, container: V1Container): V1Pod {
   const { tolerations, imagePullSecrets, nodeSelector, securityContext, serviceAccountName } = spec;
   const { image, imagePullPolicy } = container;
   const nodeAffinity = spec.affinity?.nodeAffinity;
-  // A volume that is still attached, or is a directory of the host, is available only on the pod's own machine.
+  // A volume that is still attached, or is a directory of the host, is available only on the pod's own
+  // machine.
   const isPinned = !hasEnded(pod) || volumes.some(({ hostPath }) => hostPath !== undefined);
   const size = { cpu: '100m', memory: '64Mi' };
   return {
@@ -153,7 +154,10 @@ export function describeWaiting(pod: V1Pod): string {
 const VOLUME_OUT_OF_REACH =
   /volume node affinity conflict|PersistentVolume's node affinity|no available volume zone|persistentvolume(claim)? "[^"]*" not found/;
 
-/** Whether a pod waits for a volume in a lost zone or on a lost machine, rather than for capacity or for its image. */
+/**
+ * Whether a pod waits for a volume in a lost zone or on a lost machine, rather than for capacity or for its
+ * image.
+ */
 export function isVolumeOutOfReach(pod: V1Pod): boolean {
   const scheduling = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
   return (
@@ -178,7 +182,9 @@ export function kubectl({ namespace, context, kubeconfig }: KubernetesTarget): s
   ];
 }
 
-/** Finds the pod behind a host, which is its IP address, or its name under the StatefulSet's headless Service. */
+/**
+ * Finds the pod behind a host, which is its IP address, or its name under the StatefulSet's headless Service.
+ */
 export function findPodAt(pods: readonly V1Pod[], host: string): V1Pod | undefined {
   return pods.find((pod) => {
     const { metadata, spec, status } = pod;

@@ -13,8 +13,8 @@ import { findPodAt, podName } from './pods.ts';
 const LISTING_MS = 2_000;
 
 /**
- * Reaches the nodes through the API server. Each port of a pod gets one listener on loopback, and each connection gets
- * its own stream, so a forward keeps working when the pod is recreated.
+ * Reaches the nodes through the API server. Each port of a pod gets one listener on loopback, and each
+ * connection gets its own stream, so a forward keeps working when the pod is recreated.
  */
 export class PortForwards {
   readonly #api: KubernetesApi;
@@ -55,7 +55,9 @@ export class PortForwards {
       (await ignorePortError(() => this.#api.isAllowed('get', 'pods/portforward'), 'denied')) ?? false;
     if (this.#isPermitted) return;
     throw new DrError('E_CONFIG', {
-      message: `Kubernetes does not let these credentials forward ports in namespace ${this.#api.namespace}. No node was contacted.`,
+      message:
+        `Kubernetes does not let these credentials forward ports in namespace ${this.#api.namespace}. ` +
+        'No node was contacted.',
       hint: 'Log in again, or grant `get` and `create` on `pods/portforward`.',
     });
   }
