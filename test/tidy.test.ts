@@ -289,7 +289,7 @@ function packageName(specifier: string): string {
 }
 
 function importsOf(file: string, text: string): string[] {
-  const pattern = /(?:\bfrom\s+|\bimport\s*\(\s*|\bimport\s+)'([^']+)'/g;
+  const pattern = /(?:\bfrom\s+|\bimport\s*\(\s*|\bimport\s+)'([^'\s]+)'/g;
   return [...text.matchAll(pattern)].map(([, specifier = '']) =>
     specifier.startsWith('.') ? relative(root, resolve(root, dirname(file), specifier)) : specifier,
   );

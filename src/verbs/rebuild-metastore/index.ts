@@ -5,9 +5,9 @@ export {
   planRebuild,
   proveRegisters,
   rebuildSteps,
-  refuseUnlessApplicable,
 } from './native/apply.ts';
 export { isRebuildNeeded, type PlanInput } from './native/plan.ts';
+export { refuseUnlessApplicable } from './native/refusals.ts';
 export { rebuildLines, resultLines } from './native/text.ts';
 export { checkInvocations } from './restate/application.ts';
 export { describeApplication, needsAttention } from './restate/applicationText.ts';

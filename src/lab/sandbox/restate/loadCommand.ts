@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
 import { type Options, usageError } from '../../../cli/options.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { inlineCommand, shellText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError } from '../../../core/errors.ts';
 import { exists } from '../../../system/durableFile.ts';
@@ -34,7 +34,7 @@ export async function loadRestate(
     [
       `${acknowledged} ${isBank ? 'payments' : 'additions'} acknowledged, ${unknown} unknown, ` +
         `in ${(elapsedMs / 1000).toFixed(1)} s.`,
-      `Next: \`vlog-dr sandbox load ${isBank ? '--bank ' : ''}--check --dir ${shellText([sandbox.dir])}\``,
+      `Next: ${inlineCommand('sandbox load', ...(isBank ? ['--bank'] : []), '--check', '--dir', sandbox.dir)}`,
     ].join('\n'),
   );
   return unknown === 0 ? EXIT.done : EXIT.attention;

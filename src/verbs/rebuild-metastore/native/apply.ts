@@ -1,16 +1,8 @@
-import { consentFlags } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
-import {
-  DrError,
-  type Effect,
-  isPortError,
-  messageOf,
-  NOTHING_CHANGED,
-  refusal,
-} from '../../../core/errors.ts';
+import { DrError, isPortError, messageOf, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
-import { capital, logsText } from '../../../core/logNames.ts';
+import { logsText } from '../../../core/logNames.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
 import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { observe } from '../../../engines/native/observe.ts';
@@ -20,12 +12,12 @@ import type { Applied, PlanKind } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
 import { checkStep, type Procedure, planner, runProcedure, StepResult } from '../../../plans/steps.ts';
-import { settleText } from '../../../plans/text.ts';
 import { limitRequests } from '../../../repository/limited.ts';
 import { answerTogether } from '../../../system/answerTogether.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readConsent } from './consent.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './plan.ts';
+import { outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { type ApplyInput, logSteps, otherSideStep } from './restoreLog.ts';
 import {
   type LogPlan,
@@ -177,44 +169,6 @@ export async function applyRebuild(input: ApplyInput): Promise<readonly LogResul
   return await runProcedure(rebuildSteps(input.plan), input);
 }
 
-/**
- * Throws, without changing anything, if the plan refuses any log. A log that is left out does not block the
- * others.
- */
-export function refuseUnlessApplicable(plan: RebuildPlan): void {
-  const refused = plan.logs.filter((log) => log.decision === 'refuse');
-  const [first] = refused;
-  if (first === undefined) return;
-  const contradicted = refused.find((log) => log.verdict === 'contradiction');
-  if (contradicted !== undefined) throw contradiction(contradicted);
-  const large = refused.find(({ tooLarge }) => tooLarge !== undefined);
-  if (large?.tooLarge !== undefined)
-    throw refusal('E_CHAIN_TOO_LARGE', { message: large.tooLarge, context: { logId: large.logId } });
-  const reasons = first.problems.map(({ message }) => message).join(' ');
-  const needs = consentFlags(refused.flatMap((log) => log.needs));
-  const others = refused.slice(1).map((log) => log.logId);
-  const unsealable = refused.find((log) => log.lastSegment === 'unsealable');
-  const holdsUp = plan.logs.some(({ decision }) => decision === 'install');
-  const because = holdsUp ? ' Fencing the servers for the other logs would lock out its register.' : '';
-  throw refusal(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
-    message: `Log ${first.logId} is ${first.verdict}: ${reasons}${settleText(first.wouldSettle)}${others.length === 0 ? '' : ` ${capital(logsText(others))} cannot be rebuilt in the current state either.`}${because}`,
-    hint:
-      needs.length > 0
-        ? `Bring back the servers that can resolve this, or accept the risk with ${needs.join(' ')}.`
-        : 'Bring back the servers that can resolve this, and plan again.',
-    context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
-  });
-}
-
-function contradiction(log: LogPlan): DrError {
-  const problems = log.problems.filter((problem) => problem.weighs === 'contradiction');
-  const isFork = problems.some((problem) => problem.kind === 'fork');
-  return refusal(isFork ? 'E_FORK' : 'E_CONTRADICTION', {
-    message: `Log ${log.logId}: ${problems.map((problem) => problem.message).join(' ')}`,
-    context: { logId: log.logId },
-  });
-}
-
 async function assertPlanHolds(input: ApplyInput): Promise<void> {
   const { plan } = input;
   // Also plan the registers that have become correct in the meantime, because they no longer hold the values
@@ -242,36 +196,6 @@ async function planAgain(
     ...now,
     ...(file !== undefined && { setAsideDir: file.slice(0, file.lastIndexOf('/')) }),
   });
-}
-
-function outOfDate(plan: RebuildPlan, again: RebuildPlan, effect: Effect): DrError {
-  return new DrError('E_PLAN_OUT_OF_DATE', {
-    message:
-      `The cluster has changed since plan ${plan.planId.slice(0, 12)} was made: ` +
-      `${whatChanged(plan, again)}.`,
-    effect,
-    context: { planId: plan.planId },
-  });
-}
-
-function whatChanged(before: RebuildPlan, after: RebuildPlan): string {
-  const { number } = before.generation;
-  if (after.generation.number !== number) return `another recovery has taken generation ${number}`;
-  const changed = before.logs.flatMap((log) => {
-    const now = after.logs.find((one) => one.logId === log.logId);
-    if (now === undefined) return [`log ${log.logId} is gone`];
-    const differences = [
-      now.verdict !== log.verdict && `verdict ${log.verdict} → ${now.verdict}`,
-      now.decision !== log.decision && `decision ${log.decision} → ${now.decision}`,
-      !log.renewed && now.version !== log.version && `version ${log.version} → ${now.version}`,
-      now.lastSegment !== log.lastSegment && `last segment ${log.lastSegment} → ${now.lastSegment}`,
-      !log.renewed &&
-        now.segments.length !== log.segments.length &&
-        `segments ${log.segments.length} → ${now.segments.length}`,
-    ].filter((one) => one !== false);
-    return differences.length > 0 ? [`log ${log.logId}: ${differences.join(', ')}`] : [];
-  });
-  return changed.length > 0 ? changed.join('; ') : 'details of the evidence differ';
 }
 
 /**
