@@ -21,7 +21,8 @@ import { configureNodes, post } from './restateRestore.ts';
 const GOAL = { lagMs: 5_000, firstCallMs: 10_000, ratio: 1.3 };
 const MIB = 1024 * 1024;
 const SMALL_MIB = 10;
-const PARTITIONS = 4;
+/** The default of Restate. More partitions have fewer proven cuts. */
+const PARTITIONS = 24;
 const ACCOUNTS = 997;
 const POLLING = { forMs: 120_000, everyMs: 50 };
 
