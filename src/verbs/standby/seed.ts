@@ -179,7 +179,7 @@ async function startPartitions(standby: Standby, state: StoredState): Promise<vo
         hint: `Set \`worker.snapshots.destination = "${destination.url}"\` in Restate’s configuration, and restart them.`,
       });
     const fingerprint = BigInt(state.fingerprint);
-    await writeUnlisted(destination, fingerprint, addresses);
+    await writeUnlisted(destination, fingerprint, addresses, 'standby');
     await publishSnapshots(
       { source: { bases, base }, destination, runId: base.id },
       { name: deps.name, fingerprint },

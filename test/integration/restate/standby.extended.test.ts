@@ -245,4 +245,50 @@ describeWith('s3', 'a standby of three nodes', () => {
     await west.cli.must(0, 'backup', '--data');
     await awaitAlarm(east.archive(), 'replaced');
   });
+
+  test('needs no signing key, resists repairs, and is not promoted by a saved plan after production has returned', async () => {
+    const { sandbox, east, west, repository } = await upTwoSites();
+    const { key, file } = await east.cli.json(0, 'keys', 'create');
+    await east.configure({ repository: { ...repository, keys: { trusted: [key], file } } });
+    await west.configure({ repository: { ...repository, keys: { trusted: [key] } } });
+    const archiver = east.archive();
+    const load = sandbox.startLoad();
+    await west.follow().until('following');
+    await west.caughtUp();
+    for (const command of [
+      ['repair'],
+      ['reconfigure', '0'],
+      ['seal', '0'],
+      ['rebuild-metastore', '--from-loglets'],
+    ])
+      expect((await west.ask(...command, ...APPLY)).error, command.join(' ')).toBeDefined();
+    expect((await west.ask('restore-point', 'create')).error).toBeDefined();
+
+    await west.nodes('pause', 'b1');
+    await west.caughtUp('standbyDegraded');
+    await west.nodes('kill');
+    await west.nodes('start', 'b2');
+    await eventually('an answer of b2', () =>
+      isDone(west.cluster.identify(urlOf(west.state.logServers[1].port))),
+    );
+    expect(await listCodes(west)).toEqual(['STANDBY_DEGRADED', 'STANDBY']);
+    await west.nodes('start');
+    await west.caughtUp();
+
+    // Frozen nodes accept connections and never answer, like a region that is cut off.
+    await east.nodes('pause');
+    const plan = west.cli.file('plan.json');
+    await west.cli.must(0, 'standby', 'promote', '--plan-out', plan);
+    await east.nodes('resume');
+    await sandbox.until(load, 20);
+    expect((await west.ask('apply', plan, '--yes')).error.message).toContain('is still running');
+
+    await sandbox.applied();
+    await west.caughtUp();
+    await Promise.all([archiver.stop('SIGKILL'), east.nodes('pause')]);
+    const promoted = await west.apply('promote');
+    expect(promoted).toMatchObject({ isRecorded: false, loss: { calls: [] } });
+    sandbox.state = west.state;
+    await sandbox.check();
+  });
 });

@@ -14,14 +14,19 @@ import { withMethods } from '../../../system/ports.ts';
 const PREFIX = 'vlog-dr/restored/';
 const ORIGIN_KEY = /^restate-bases\/\d+\/origin\.json$/;
 
-const unlistedSchema = z.object({ schemaVersion: z.literal(1), addresses: z.array(z.string()) });
+const unlistedSchema = z.object({
+  schemaVersion: z.literal(1),
+  addresses: z.array(z.string()),
+  role: z.string().optional(),
+});
 
 export async function writeUnlisted(
   destination: Repository,
   fingerprint: bigint,
   addresses: readonly string[],
+  role?: 'standby',
 ): Promise<void> {
-  const document = JSON.stringify({ schemaVersion: 1, addresses });
+  const document = JSON.stringify({ schemaVersion: 1, addresses, role });
   await destination.put(`${PREFIX}${fingerprint}.json`, Buffer.from(document));
 }
 
@@ -30,9 +35,17 @@ export async function readUnlisted(
   destination: Repository,
   fingerprint: bigint,
 ): Promise<readonly string[] | undefined> {
+  return (await readDescription(destination, fingerprint))?.addresses;
+}
+
+export async function wasSeededAsStandby(destination: Repository, fingerprint: bigint): Promise<boolean> {
+  return (await readDescription(destination, fingerprint))?.role === 'standby';
+}
+
+async function readDescription(destination: Repository, fingerprint: bigint) {
   const bytes = await destination.get(`${PREFIX}${fingerprint}.json`);
   const decoded = bytes && decodeJson(unlistedSchema, new TextDecoder().decode(bytes));
-  return decoded?.ok ? decoded.value.addresses : undefined;
+  return decoded?.ok ? decoded.value : undefined;
 }
 
 export function listUnlisted(destination: Repository): Promise<bigint[]> {

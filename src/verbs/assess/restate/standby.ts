@@ -11,14 +11,17 @@ import { momentText } from '../../../core/text.ts';
 import { orUnreadable } from '../../../engines/restate/backup/backedUp.ts';
 import { describePromotion } from '../../../engines/restate/follow/replacement.ts';
 import { decodeChains, decodedOrUndefined } from '../../../engines/restate/format/decode.ts';
+import { decodeOwner } from '../../../engines/restate/format/partitionSnapshots.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import type {
   RestateContext,
   RestateDeps,
   RestateObservation,
 } from '../../../engines/restate/observe/observe.ts';
+import { wasSeededAsStandby, withUnlistedOrigins } from '../../../engines/restate/restore/unlisted.ts';
 import { observeStandby } from '../../../engines/restate/standby/observe.ts';
 import { readState } from '../../../engines/restate/standby/state.ts';
+import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';
 
@@ -43,11 +46,14 @@ export async function findStandby(
       answer.kind === 'answered' ? decodedOrUndefined(answer.caches.get(CHAINS), decodeChains) : undefined;
     return [...(chains?.logs.values() ?? [])];
   });
-  const hasFedLogs = cached.flat().some(isFed) && !cached.some(hasOwnSegment);
+  const looksLikeStandby =
+    cached.length > 0
+      ? cached.flat().some(isFed) && !cached.some(hasOwnSegment)
+      : await isRestartingStandby(context.deps, nodes);
   const isOther =
     fingerprint !== undefined &&
     nodes.some((node) => (cachedNodes(node)?.fingerprint ?? fingerprint) !== fingerprint);
-  if (!hasFedLogs && !isOther) return undefined;
+  if (!looksLikeStandby && !isOther) return undefined;
   const observation = await attempt(async () => {
     const state = await readState(cluster);
     return state === undefined || state.phase === 'promoted'
@@ -56,7 +62,7 @@ export async function findStandby(
   });
   if (isPortError(observation)) {
     const message = `The metadata store of the standby cannot be read: ${causeOf(observation)} Bring its nodes back. ${SEED_AGAIN}`;
-    return hasFedLogs
+    return looksLikeStandby
       ? [toFinding('STANDBY_DEGRADED', message), toFinding('STANDBY', 'These nodes are a standby.')]
       : undefined;
   }
@@ -72,6 +78,26 @@ export async function findStandby(
       `These nodes are a standby of cluster ${source.fingerprint}. Their last proven cut is at ${momentText(cut.at)}.`,
     ),
   ].sort((a, b) => order.indexOf(a.code) - order.indexOf(b.code));
+}
+
+/** Nodes that restart without a majority know no chains. Their snapshot destination still shows what they are. */
+async function isRestartingStandby(
+  { partitionSnapshots: destination, backups, fingerprint }: RestateDeps,
+  nodes: readonly NodeEvidence[],
+): Promise<boolean> {
+  const hasStore = nodes.some(
+    ({ answer }) =>
+      answer.kind === 'answered' && ['MEMBER', 'STARTING_UP'].includes(answer.ident.metadataServer ?? ''),
+  );
+  if (!hasStore || !destination || !backups || !fingerprint) return false;
+  const { value = false } = await orUnreadable(async () => {
+    const latest = await destination.get('0/latest.json');
+    const owner = latest && decodeOwner(latest);
+    if (!owner || owner === fingerprint || !(await wasSeededAsStandby(destination, owner))) return false;
+    // A promotion records an origin.
+    return (await readOrigin(withUnlistedOrigins(backups.repository, destination), owner)) === undefined;
+  });
+  return value;
 }
 
 export function describeStandby(
