@@ -27,8 +27,8 @@ const ACCOUNTS = 997;
 const POLLING = { forMs: 120_000, everyMs: 50 };
 
 /**
- * Measures the lag and the promotion of a standby while the bank makes payments between partitions. Each round kills
- * production under load and promotes the standby. The two sites then change roles.
+ * Measures the lag and the promotion of a standby while the bank makes payments between partitions. Each
+ * round kills production under load and promotes the standby. The two sites then change roles.
  */
 export const restateStandby: Benchmark = {
   name: 'restate-standby',
@@ -84,7 +84,8 @@ export const restateStandby: Benchmark = {
       lines,
       notes: [
         `The lag's p99 is ${Math.round(lag.p99)} ms, from ${lag.samples.length} samples.`,
-        `With six nodes, ${PARTITIONS} partitions, both followers and the S3 server, the machine sustains ${Math.round(sustained)} payments/s.`,
+        `With six nodes, ${PARTITIONS} partitions, both followers and the S3 server, the machine ` +
+          `sustains ${Math.round(sustained)} payments/s.`,
       ],
     };
   },
@@ -139,7 +140,10 @@ function describePayment(count: number): { path: string; body: string } {
   };
 }
 
-/** A delayed invocation keeps its argument in the state. The logs are then trimmed, so that the data is only there. */
+/**
+ * A delayed invocation keeps its argument in the state. The logs are then trimmed, so that the data is only
+ * there.
+ */
 async function fill(site: Sandbox, mib: number): Promise<void> {
   const url = `${listOrigins(site)[0]}/teller/transfer/send?delay=1000h`;
   await TaskPool.each(Array.from({ length: mib }), 4, () => post(url, randomBytes(MIB)));

@@ -65,7 +65,10 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   return chooseExit(assessment);
 };
 
-/** A promotion is faster than any restore. It runs with the standby's configuration, so it is not an ordinary proposal. */
+/**
+ * A promotion is faster than any restore. It runs with the standby's configuration, so it is not an ordinary
+ * proposal.
+ */
 async function offerPromotion(guide: Guide, assessment: Assessment, file: string): Promise<ExitCode> {
   const next = nextCommand('playbook run', 'restate-failover', '--config', file);
   const usual = await guidanceFor(guide, assessment);

@@ -4,7 +4,10 @@ import { readState } from '../engines/restate/standby/state.ts';
 import type { App } from '../verbs/app.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 
-/** Returns the configuration file of a lost cluster's standby, if that standby answers and follows this cluster. */
+/**
+ * Returns the configuration file of a lost cluster's standby, if that standby answers and follows this
+ * cluster.
+ */
 export async function findStandbyConfig(
   app: App,
   config: AnyConfig,

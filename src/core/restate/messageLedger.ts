@@ -192,9 +192,10 @@ export class MessageLedger {
   }
 
   /**
-   * States that the ledger has been fed every log up to this time. If a partition sent nothing for a long time before
-   * the floors, no record shows where its numbers continue, and rule 2 could never hold again. A message is received
-   * before its sender drops it, so the lower numbers that the ledger has not seen by then are older than the floors.
+   * States that the ledger has been fed every log up to this time. If a partition sent nothing for a long
+   * time before the floors, no record shows where its numbers continue, and rule 2 could never hold again. A
+   * message is received before its sender drops it, so the lower numbers that the ledger has not seen by then
+   * are older than the floors.
    */
   assumeCompleteUntil(time: number): void {
     for (const outbox of this.#outboxes.values()) {

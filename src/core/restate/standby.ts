@@ -67,8 +67,9 @@ export type StandbyLoss = Frozen<z.infer<typeof lossSchema>>;
 export const FREEZE_REASON = 'vlog-dr standby';
 
 /**
- * The generation of the sequencer in a standby's loglets, which no node reaches. With a past generation, Restate would
- * regard the sequencer as gone, and would seal a loglet whenever it saw a write that had not reached every node yet.
+ * The generation of the sequencer in a standby's loglets, which no node reaches. With a past generation,
+ * Restate would regard the sequencer as gone, and would seal a loglet whenever it saw a write that had not
+ * reached every node yet.
  */
 export const FEEDER_GENERATION = 1_000_000;
 
@@ -90,4 +91,5 @@ export function hasReached({ phase }: Pick<StandbyState, 'phase'>, wanted: Phase
 }
 
 export const SEED_AGAIN =
-  'To seed it again, run `vlog-dr empty-nodes` with its configuration; `standby follow` then continues by itself.';
+  'To seed it again, run `vlog-dr empty-nodes` with its configuration; `standby follow` then continues ' +
+  'by itself.';

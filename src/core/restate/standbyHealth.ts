@@ -3,7 +3,10 @@ import { type Frozen, positionSchema } from '../codec/common.ts';
 import { durationText, listOf, momentText } from '../text.ts';
 import { hasReached, SEED_AGAIN, type StandbyState } from './standby.ts';
 
-/** Decides what is wrong with a standby. `standby status`, `standby follow` and `assess` all report this. Pure. */
+/**
+ * Decides what is wrong with a standby. `standby status`, `standby follow` and `assess` all report this.
+ * Pure.
+ */
 
 export const standbyPartitionSchema = z.object({
   id: z.number(),
@@ -71,7 +74,8 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
       {
         kind: 'promotionUnfinished',
         message:
-          'A promotion has begun, and has not finished. If it was interrupted, resume its run or promote again.',
+          'A promotion has begun, and has not finished. If it was interrupted, resume its run or ' +
+          'promote again.',
       },
     ];
   const { until, failure, outdated } = archive;
@@ -89,7 +93,9 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
     until !== undefined &&
       now - until > SILENT_MS && {
         kind: 'productionSilent',
-        message: `Production's archive ends at ${momentText(until)}, ${durationText(now - until)} ago. Production or its follower has stopped, or cannot reach the repository.`,
+        message:
+          `Production's archive ends at ${momentText(until)}, ${durationText(now - until)} ago. ` +
+          'Production or its follower has stopped, or cannot reach the repository.',
       },
     failure !== undefined && {
       kind: 'repositoryFailing',
@@ -99,7 +105,9 @@ export function judgeStandby(observation: StandbyObservation): StandbyAlarm[] {
       until !== undefined &&
       until - state.cut.at > BEHIND_MS && {
         kind: 'standbyBehind',
-        message: `The standby is ${durationText(until - state.cut.at)} behind the archive. Check that \`vlog-dr standby follow\` is running, and that production is not saturated.`,
+        message:
+          `The standby is ${durationText(until - state.cut.at)} behind the archive. Check that ` +
+          '`vlog-dr standby follow` is running, and that production is not saturated.',
       },
     degraded.length > 0 && { kind: 'standbyDegraded', message: degraded.join(' ') },
   );

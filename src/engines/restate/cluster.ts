@@ -208,8 +208,8 @@ export interface RestateCluster {
   snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void>;
 
   /**
-   * Like `snapshotPartition`, for the replica on one node, which need not be the leader. Returns the last LSN that the
-   * snapshot is known to cover.
+   * Like `snapshotPartition`, for the replica on one node, which need not be the leader. Returns the last LSN
+   * that the snapshot is known to cover.
    */
   snapshotReplica(address: string, partitionId: number): Promise<bigint>;
 

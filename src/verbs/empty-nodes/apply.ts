@@ -72,7 +72,8 @@ async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
   if (joined === undefined) return;
   const node = plan.nodes.find(({ address }) => address === joined.address);
   const isUnchanged = node?.fingerprint === String(cachedNodes(joined)?.fingerprint);
-  // A running `standby follow` provisions empty nodes at once, and marks them as a standby shortly afterwards.
+  // A running `standby follow` provisions empty nodes at once, and marks them as a standby shortly
+  // afterwards.
   const readStandby = () => ignorePortError(() => readState(deps.cluster));
   if (!isUnchanged && (await pollUntil(clock, plan.isForStandby ? SEEDING : SETTLING, readStandby))) return;
   throw new DrError('E_NODE_CONTROL', {

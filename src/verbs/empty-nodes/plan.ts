@@ -31,7 +31,9 @@ export const emptyNodesPlanSchema = z.strictObject({
   nodes: z.array(nodeSchema),
   /** False if the metadata is in etcd or an object store, which the operator must empty before the nodes start. */
   startsNodes: z.boolean(),
-  /** Present if the nodes are a standby, or were replaced by one. They are then seeded instead of restored. */
+  /**
+   * Present if the nodes are a standby, or were replaced by one. They are then seeded instead of restored.
+   */
   isForStandby: z.literal(true).exactOptional(),
 });
 export type EmptyNodesPlan = Frozen<z.infer<typeof emptyNodesPlanSchema>>;

@@ -49,8 +49,9 @@ const endsSchema = z.object({
 });
 
 /**
- * The logs are sealed at the final cut before anything can append to them. The deployments come before the elections,
- * so that no leader fails an invocation for lack of its deployment. No step before `verify` copies state.
+ * The logs are sealed at the final cut before anything can append to them. The deployments come before the
+ * elections, so that no leader fails an invocation for lack of its deployment. No step before `verify` copies
+ * state.
  */
 function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> {
   const [loss, ends, tails] = [
@@ -78,7 +79,9 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
     steps: [
       {
         name: 'look again',
-        describe: `Continue only if the standby is still ready${plan.archiveMarks ? ', and production shows no sign of life' : ''}.`,
+        describe:
+          'Continue only if the standby is still ' +
+          `ready${plan.archiveMarks ? ', and production shows no sign of life' : ''}.`,
         isReadOnly: true,
         run: check,
       },
@@ -86,7 +89,8 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
         ends.from({
           name: 'stop production',
           describe:
-            'Pause production. When the standby can read all its records, seal its logs PERMANENTLY. If the standby cannot, resume production.',
+            'Pause production. When the standby can read all its records, seal its logs PERMANENTLY. If ' +
+            'the standby cannot, resume production.',
           run: checked(async (input) => await stopProduction(input, await input.connectTo(production))),
         }),
       production !== undefined
@@ -97,7 +101,9 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
           }
         : loss.from({
             name: 'catch up',
-            describe: `Stop following${readsArchive ? ', and apply the rest of the archive up to its last proven cut' : ''}.`,
+            describe: readsArchive
+              ? 'Stop following, and apply the rest of the archive up to its last proven cut.'
+              : 'Stop following.',
             run: checked((input) => finishAtArchive(input, plan, readsArchive)),
           }),
       {
@@ -108,7 +114,8 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       isRecorded.from({
         name: 'record the promotion',
         describe:
-          'Link the new cluster to the earlier backups, which also stops the old follower. The run continues if the repository cannot be written.',
+          'Link the new cluster to the earlier backups, which also stops the old follower. The run ' +
+          'continues if the repository cannot be written.',
         run: checked(recordPromotion),
       }),
       {
@@ -124,7 +131,8 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       tails.from({
         name: 'verify',
         describe:
-          'Call every partition as a client does, until it answers. Clients can use the cluster from then on.',
+          'Call every partition as a client does, until it answers. Clients can use the cluster from ' +
+          'then on.',
         run: (input: Promoting) => Promise.all(plan.logs.map((log) => findTail(input, log))),
       }),
       production !== undefined && {
@@ -203,7 +211,10 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
     throw new DrError('E_PLAN_OUT_OF_DATE', { message: problems.join(' '), hint: 'Plan again.' });
 }
 
-/** Returns whether the repository was written. Otherwise the new cluster's first base copies the documents there. */
+/**
+ * Returns whether the repository was written. Otherwise the new cluster's first base copies the documents
+ * there.
+ */
 async function recordPromotion({ plan, deps, clock, backups, reporter }: Promoting): Promise<boolean> {
   const { fingerprint, replaces } = plan;
   const [{ cut }, now] = await Promise.all([requireState(deps.cluster), readClusterTime({ ...deps, clock })]);
@@ -229,7 +240,7 @@ async function recordPromotion({ plan, deps, clock, backups, reporter }: Promoti
   const isRecorded = plan.isRepositoryReadable && (await record(backups.repository));
   if (successor !== fingerprint)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `Another standby was promoted first, and is now cluster ${successor}. This one has no leaders.`,
+      message: `Another standby, cluster ${successor}, was promoted first. This one has no leaders.`,
       hint: 'Use that cluster, and seed this standby again.',
     });
   if (!isRecorded && deps.partitionSnapshots !== undefined) await record(deps.partitionSnapshots);

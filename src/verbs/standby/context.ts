@@ -5,7 +5,9 @@ import type { StandbyContext } from '../../engines/restate/standby/state.ts';
 import { requireRestate } from '../restore/index.ts';
 
 export interface Standby extends StandbyContext, Pick<RestateConnection, 'config'> {
-  /** The fingerprint in the configuration: that of production, or of a cluster that production has replaced. */
+  /**
+   * The fingerprint in the configuration: that of production, or of a cluster that production has replaced.
+   */
   readonly configured: bigint;
 }
 

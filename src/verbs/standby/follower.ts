@@ -34,7 +34,10 @@ const BACK_OFF = { firstMs: 250, mostMs: 5_000 };
 const FAILURES_BEFORE_ALARM = 6;
 const OF_OTHER_TASKS: readonly StandbyAlarm['kind'][] = ['standbyFailing', 'trimFailing'];
 
-/** Seeds, feeds, checks and trims a standby. All of its state is in the standby, so it can be killed at any time. */
+/**
+ * Seeds, feeds, checks and trims a standby. All of its state is in the standby, so it can be killed at any
+ * time.
+ */
 export class StandbyFollower {
   readonly status: FollowerStatus = { records: 0, failures: 0, isPromoted: false, alarms: new Map() };
   readonly #standby: Standby;
@@ -128,7 +131,10 @@ export class StandbyFollower {
     return replicator;
   }
 
-  /** Empty nodes have no metadata store, and neither has a standby that is restarting. Only the former are seeded. */
+  /**
+   * Empty nodes have no metadata store, and neither has a standby that is restarting. Only the former are
+   * seeded.
+   */
   async #readOrSeed(): Promise<StoredState> {
     const { cluster } = this.#standby.deps;
     const state = await attempt(() => readState(cluster));
@@ -153,7 +159,8 @@ export class StandbyFollower {
       this.#replicator = undefined;
       throw error;
     });
-    // While the archive does not grow, the feeder writes nothing, and would not notice a promotion or emptied nodes.
+    // While the archive does not grow, the feeder writes nothing, and would not notice a promotion or emptied
+    // nodes.
     if (state?.phase !== 'following' || state.fingerprint !== this.#announced) this.#replicator = undefined;
     if (state === undefined) return CHECK_MS;
     const observation = await observeStandby(this.#standby, state);

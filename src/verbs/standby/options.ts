@@ -5,7 +5,10 @@ export const standby = [
     path: 'standby follow',
     summary: 'seed empty Restate nodes, and keep applying the archive to them',
     description:
-      "Runs until it is stopped or the standby is promoted. The configuration has production's `cluster` and `repository`, and the standby's `addresses` and `partitionSnapshots`. The command only reads the repository, and needs no connection to production. The standby calls no deployment and consumes nothing from Kafka.",
+      "Runs until it is stopped or the standby is promoted. The configuration has production's " +
+      "`cluster` and `repository`, and the standby's `addresses` and `partitionSnapshots`. The command " +
+      'only reads the repository, and needs no connection to production. The standby calls no ' +
+      'deployment and consumes nothing from Kafka.',
     examples: ['vlog-dr standby follow --config standby.yaml --metrics-port 9465'],
     options: [
       ['--trim-every <TIME>', "how often to take snapshots and trim the standby's logs (default: 1h)"],
@@ -20,7 +23,8 @@ export const standby = [
     path: 'standby status',
     summary: 'show the lag of the standby, and what a promotion would lose now',
     description:
-      'Reads the standby and the repository, and changes nothing. It exits with 3 if the standby needs attention.',
+      'Reads the standby and the repository, and changes nothing. It exits with 3 if the standby needs ' +
+      'attention.',
     examples: ['vlog-dr standby status --config standby.yaml'],
     load: async () => (await import('./status.ts')).statusCommand,
   },
@@ -28,7 +32,9 @@ export const standby = [
     path: 'standby promote',
     summary: 'fail over to the standby after production is lost',
     description:
-      'Applies the rest of the archive, gives the standby its deployments, and lets it elect leaders. Work after the last proven cut is lost. It is refused while production shows signs of life. Without --apply, it only prints the plan.',
+      'Applies the rest of the archive, gives the standby its deployments, and lets it elect leaders. ' +
+      'Work after the last proven cut is lost. It is refused while production shows signs of life. ' +
+      'Without --apply, it only prints the plan.',
     examples: ['vlog-dr standby promote --config standby.yaml --apply'],
     options: [
       ['--production-fenced', 'confirm that production cannot reach its clients, its deployments or Kafka'],
@@ -45,7 +51,9 @@ export const standby = [
     path: 'standby switchover',
     summary: 'move a running production to the standby without losing work',
     description:
-      'Pauses production, seals its logs permanently once the standby can read all their records, and promotes the standby. To fail back, make the old nodes a standby and switch over again. Without --apply, it only prints the plan.',
+      'Pauses production, seals its logs permanently once the standby can read all their records, and ' +
+      'promotes the standby. To fail back, make the old nodes a standby and switch over again. Without ' +
+      '--apply, it only prints the plan.',
     examples: ['vlog-dr standby switchover --config standby.yaml --production vlog-dr.yaml --apply'],
     options: [['--production <FILE>', 'the configuration file of production'], ...PLAN_OPTIONS],
     load: async () => (await import('./promote.ts')).switchoverCommand,

@@ -71,7 +71,8 @@ export function draftFailover(
     assumptions: [
       isFenced
         ? 'Production is fenced: it cannot reach its clients, its deployments or Kafka. This was not checked.'
-        : 'Production no longer runs. A cluster that is unreachable and has no follower shows no sign of life.',
+        : 'Production no longer runs. A cluster that is unreachable and has no follower shows no sign of ' +
+          'life.',
     ],
   });
 }
@@ -110,9 +111,12 @@ export function describeSign({ fingerprint, sign, address }: ClusterSign): strin
   const evidence = {
     answers: `is still running: a node answers at ${address}`,
     archive: 'is still running: a follower keeps extending its archive',
-    rejects: `may still be running: a server at ${address} rejects our credentials or fails the TLS handshake`,
+    rejects: `may still be running: ${address} rejects our credentials or fails the TLS handshake`,
   }[sign];
-  return `Cluster ${fingerprint} ${evidence}. Both clusters would call the same deployments. Stop its nodes, or make a switchover, which loses nothing.`;
+  return (
+    `Cluster ${fingerprint} ${evidence}. Both clusters would call the same deployments. Stop its nodes, ` +
+    'or make a switchover, which loses nothing.'
+  );
 }
 
 type Particulars = Pick<

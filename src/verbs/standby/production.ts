@@ -11,7 +11,9 @@ import type { Standby } from './context.ts';
 
 /** The questions that a promotion asks about production. */
 
-/** A lost region does not refuse connections. The plan has waited for the full timeout, so the run does not. */
+/**
+ * A lost region does not refuse connections. The plan has waited for the full timeout, so the run does not.
+ */
 const ASK_AGAIN_MS = 1_000;
 
 export async function findSignsOfLife(
@@ -42,10 +44,12 @@ export async function checkProduction(
   const nodes = await attempt(() => readRegister(cluster, NODES, decodeNodes));
   if (isPortError(nodes))
     return [
-      `Production's metadata store cannot be read: ${causeOf(nodes)} If production is lost, run \`vlog-dr standby promote\`.`,
+      `Production's metadata store cannot be read: ${causeOf(nodes)} If production is lost, run ` +
+        '`vlog-dr standby promote`.',
     ];
   if (String(nodes.fingerprint) === source) return [];
   return [
-    `The nodes in ${config.file} belong to cluster ${nodes.fingerprint}, but the standby follows cluster ${source}.`,
+    `The nodes in ${config.file} belong to cluster ${nodes.fingerprint}, but the standby follows ` +
+      `cluster ${source}.`,
   ];
 }

@@ -36,7 +36,9 @@ export const promotedSchema = z.object({
   /** The actual loss, which replaces that of the plan. */
   loss: lossSchema.exactOptional(),
   configUpdated: z.boolean(),
-  /** Whether the repository records the promotion. Otherwise the old cluster's follower cannot notice it yet. */
+  /**
+   * Whether the repository records the promotion. Otherwise the old cluster's follower cannot notice it yet.
+   */
   isRecorded: z.boolean(),
   partitions: z.array(
     restateLogResultSchema.pick({ logId: true, tail: true, writable: true, isUnknown: true, detail: true }),

@@ -44,8 +44,9 @@ import {
 import type { Standby } from './context.ts';
 
 /**
- * Seeding is a restore that withholds the deployments, freezes the elections and leaves the logs open. It needs no
- * journal: until `beginSeeding` has written the state, the nodes count as empty, and `finishSeeding` is idempotent.
+ * Seeding is a restore that withholds the deployments, freezes the elections and leaves the logs open. It
+ * needs no journal: until `beginSeeding` has written the state, the nodes count as empty, and `finishSeeding`
+ * is idempotent.
  */
 
 /** Chooses the newest usable base of production, copies its snapshots, and provisions the nodes. */
@@ -75,7 +76,9 @@ export async function beginSeeding(standby: Standby): Promise<StoredState> {
   }
   throw new PortError('unavailable', {
     subject: 'seed the standby',
-    message: `the repository has no usable base with a proven cut of cluster ${fingerprint} yet. Production needs \`vlog-dr backup --follow --data\``,
+    message:
+      `the repository has no usable base with a proven cut of cluster ${fingerprint} yet. Production ` +
+      'needs `vlog-dr backup --follow --data`',
   });
 }
 
@@ -96,7 +99,8 @@ async function seedFrom(
   const unchecked = listUncheckedSnapshots(base);
   if (unchecked.length > 0)
     reporter.warn(
-      `The standby assumes that no rollback discarded records in the snapshots of these logs: ${unchecked.join(', ')}.`,
+      'The standby assumes that no rollback discarded records in the snapshots of these logs: ' +
+        `${unchecked.join(', ')}.`,
     );
   const destination = deps.partitionSnapshots;
   if (destination !== undefined) await stageSnapshots({ source, destination, runId: base.id }, standby);
@@ -127,7 +131,9 @@ async function checkNodes({ deps }: Standby, base: Base, old: FoundSet): Promise
   if (list('old data', 'in use') !== '')
     throw refusal('E_STANDBY', {
       message: `These nodes are neither empty nor a standby: ${list('old data', 'in use')}.`,
-      hint: 'List only the nodes of the standby in `addresses`. `vlog-dr empty-nodes` empties a cluster that a standby has replaced.',
+      hint:
+        'List only the nodes of the standby in `addresses`. `vlog-dr empty-nodes` empties a cluster that ' +
+        'a standby has replaced.',
     });
   if (list('silent', 'stopped') !== '')
     throw new PortError('unavailable', {
@@ -142,7 +148,8 @@ async function checkNodes({ deps }: Standby, base: Base, old: FoundSet): Promise
   const problems = listOf(
     ...findObstacles(target, deps.name),
     (isShared || (target.destination === undefined && base.logs.some(({ snapshot }) => snapshot))) &&
-      'The standby needs a snapshot destination of its own. Set it as `worker.snapshots.destination` on its nodes, and as `partitionSnapshots`.',
+      'The standby needs a snapshot destination of its own. Set it as `worker.snapshots.destination` on ' +
+        'its nodes, and as `partitionSnapshots`.',
   );
   if (problems.length > 0)
     throw refusal('E_STANDBY', {
@@ -176,7 +183,9 @@ async function startPartitions(standby: Standby, state: StoredState): Promise<vo
     if ((await deps.cluster.snapshotDestinations()).every((url) => url === null))
       throw refusal('E_CONFIG', {
         message: 'The nodes of the standby have no snapshot destination.',
-        hint: `Set \`worker.snapshots.destination = "${destination.url}"\` in Restate’s configuration, and restart them.`,
+        hint:
+          `Set \`worker.snapshots.destination = "${destination.url}"\` in Restate’s configuration, and ` +
+          'restart them.',
       });
     const fingerprint = BigInt(state.fingerprint);
     await writeUnlisted(destination, fingerprint, addresses, 'standby');
@@ -190,7 +199,8 @@ async function startPartitions(standby: Standby, state: StoredState): Promise<vo
   const loglets = new Map([...placed.loglets].map(([logId, loglet]) => [logId, toFedLoglet(loglet)]));
   const layout = { old, addresses, placement: { ...placed, loglets } };
   await writeChains(standby, layout, FREEZE_REASON);
-  // A snapshot may contain later records than it states, and Restate rejects a state that is ahead of its log.
+  // A snapshot may contain later records than it states, and Restate rejects a state that is ahead of its
+  // log.
   await new Replicator(standby, state).feed();
   await writePartitions(standby, layout);
 }

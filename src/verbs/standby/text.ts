@@ -22,14 +22,18 @@ function describeLoss(loss: StandbyLoss | undefined): string[] {
   // Callers choose the keys, so they are quoted to keep control characters off the terminal.
   const lines = calls.map(
     ({ id, target, idempotencyKey: key }) =>
-      `  ${JSON.stringify(target)} ${id}${key === undefined ? '' : `, idempotency key ${JSON.stringify(key)}`}`,
+      `  ${JSON.stringify(target)} ` +
+      `${id}${key === undefined ? '' : `, idempotency key ${JSON.stringify(key)}`}`,
   );
   return listOf(
     summarizeLoss(loss),
     records > 0 &&
-      `The archive has ${plural(records, 'record')} beyond the last proven cut, with ${plural(calls.length, 'incoming call')} and the progress of ${plural(setBack, 'other invocation')}.`,
+      `The archive has ${plural(records, 'record')} beyond the last proven cut, with ` +
+        `${plural(calls.length, 'incoming call')} and the progress of ` +
+        `${plural(setBack, 'other invocation')}.`,
     ...truncateLines(lines),
-    `The archive is complete up to ${formatTime(archivedUntil)}, so later calls may be lost without being listed.`,
+    `The archive is complete up to ${formatTime(archivedUntil)}, so later calls may be lost without ` +
+      'being listed.',
   );
 }
 
@@ -81,7 +85,8 @@ export function promotedText(
 ): string {
   const silent = partitions.filter(({ writable }) => !writable);
   return listOf(
-    `${silent.length === 0 ? 'OK' : 'WARN'}: the standby is promoted. ${partitions.length - silent.length} of ${partitions.length} partitions answered a call.`,
+    `${silent.length === 0 ? 'OK' : 'WARN'}: the standby is promoted. ` +
+      `${partitions.length - silent.length} of ${partitions.length} partitions answered a call.`,
     ...truncateLines(
       silent.map(
         ({ logId, ...why }) => `  Partition ${logId} ${describeUnconfirmed(why, 'does not answer yet')}.`,
@@ -91,9 +96,11 @@ export function promotedText(
     configUpdated
       ? `${configFile} now names the new cluster, ${fingerprint}.`
       : `Set \`cluster.fingerprint\` to "${fingerprint}" in ${configFile}.`,
-    'Send your clients to the new cluster, and stop the old nodes. New work is not backed up until a follower runs.',
+    'Send your clients to the new cluster, and stop the old nodes. New work is not backed up until a ' +
+      'follower runs.',
     !isRecorded &&
-      'WARN: the repository does not record the promotion yet, so the old follower cannot notice it. Start the new follower with keys that can write.',
+      'WARN: the repository does not record the promotion yet, so the old follower cannot notice it. ' +
+        'Start the new follower with keys that can write.',
   ).join('\n');
 }
 

@@ -246,7 +246,7 @@ describeWith('s3', 'a standby of three nodes', () => {
     await awaitAlarm(east.archive(), 'replaced');
   });
 
-  test('needs no signing key, resists repairs, and is not promoted by a saved plan after production has returned', async () => {
+  test('needs no signing key, resists repairs, and notices a production that returns', async () => {
     const { sandbox, east, west, repository } = await upTwoSites();
     const { key, file } = await east.cli.json(0, 'keys', 'create');
     await east.configure({ repository: { ...repository, keys: { trusted: [key], file } } });

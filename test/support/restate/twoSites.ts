@@ -83,7 +83,10 @@ export class Site {
   }
 }
 
-/** Starts the bank in the east, and empty nodes in the west. The west may only read the repository, through `gate`. */
+/**
+ * Starts the bank in the east, and empty nodes in the west. The west may only read the repository, through
+ * `gate`.
+ */
 export async function upTwoSites() {
   onTestFinished(() => void vi.unstubAllEnvs());
   const sandbox = await upWithSnapshots({ inBucket: true });

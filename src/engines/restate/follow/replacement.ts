@@ -11,9 +11,9 @@ type Deps = Pick<RestateConnection, 'config' | 'cluster' | 'backups' | 'clock'> 
 const CHECK_MS = 5_000;
 
 /**
- * Runs the tasks of a follower until a standby replaces its cluster. The new cluster writes under another fingerprint,
- * but it inherits the old backups, which the old follower would continue to prune. The process stays up, so that its alarm
- * remains visible.
+ * Runs the tasks of a follower until a standby replaces its cluster. The new cluster writes under another
+ * fingerprint, but it inherits the old backups, which the old follower would continue to prune. The process
+ * stays up, so that its alarm remains visible.
  */
 export async function runUntilReplaced(
   deps: Deps,
@@ -40,7 +40,10 @@ export async function runUntilReplaced(
 }
 
 export function describePromotion({ fingerprint, successor, promotedAt }: Promotion): string {
-  return `A standby replaced cluster ${fingerprint} at ${momentText(promotedAt)}, and is now cluster ${successor}. Keep the old nodes stopped, because both clusters would call the same deployments.`;
+  return (
+    `A standby replaced cluster ${fingerprint} at ${momentText(promotedAt)}, and is now cluster ` +
+    `${successor}. Keep the old nodes stopped, because both clusters would call the same deployments.`
+  );
 }
 
 /** The other tasks report a repository that cannot be read. */

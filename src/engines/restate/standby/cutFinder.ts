@@ -53,8 +53,9 @@ const SKEW_MS = 5_000;
 const LOGS_AT_A_TIME = 8;
 
 /**
- * Moves a proven cut forward through a growing history. A partition cannot take back a record, so a standby may only
- * receive the records before such a cut. Each cut carries enough of the proof to continue without the earlier records.
+ * Moves a proven cut forward through a growing history. A partition cannot take back a record, so a standby
+ * may only receive the records before such a cut. Each cut carries enough of the proof to continue without
+ * the earlier records.
  */
 export class CutFinder {
   /** The deployments and rules that are in force at the cut. A change creates a new object. */
@@ -129,7 +130,9 @@ export class CutFinder {
     return { ...moved, hasMore: mayGrow };
   }
 
-  /** Describes the archived work beyond the cut. After an obstacle, it names only the calls that were read. */
+  /**
+   * Describes the archived work beyond the cut. After an obstacle, it names only the calls that were read.
+   */
   describeLoss(): StandbyLoss {
     const calls = new Map<string, StandbyLoss['calls'][number]>();
     const touched = new Set<string>();
@@ -185,8 +188,8 @@ export class CutFinder {
   }
 
   /**
-   * A leader can pin an invocation to a deployment just before it logs that deployment, so a log waits at such a pin.
-   * If no version with the deployment follows, the deployment had been removed.
+   * A leader can pin an invocation to a deployment just before it logs that deployment, so a log waits at
+   * such a pin. If no version with the deployment follows, the deployment had been removed.
    */
   #findLimits(readUntil: number): Map<number, bigint> {
     const all = this.#logs.flatMap(({ pending }) => pending);
@@ -270,7 +273,10 @@ function listSchemas(records: readonly Pending[]): Register['value'][] {
 
 const deploymentIds = new WeakMap<Register['value'], readonly string[] | undefined>();
 
-/** Returns `undefined` for an unknown format. The result is cached, because a large register takes long to decode. */
+/**
+ * Returns `undefined` for an unknown format. The result is cached, because a large register takes long to
+ * decode.
+ */
 function listIds(schema: Register['value'] | undefined): readonly string[] | undefined {
   if (schema === undefined) return [];
   if (!deploymentIds.has(schema))

@@ -12,9 +12,10 @@ const REFRESH_S = 3_600;
 const PARTITIONS_AT_A_TIME = 32;
 
 /**
- * Keeps the standby's epochs and replica sets above production's, which the replayed records announce. A recovery of
- * production can raise those past the standby's. The nodes would then adopt production's placement, and would ignore a
- * leader of their own. With `unfreezes`, this also allows elections. Returns whether it changed a register.
+ * Keeps the standby's epochs and replica sets above production's, which the replayed records announce. A
+ * recovery of production can raise those past the standby's. The nodes would then adopt production's
+ * placement, and would ignore a leader of their own. With `unfreezes`, this also allows elections. Returns
+ * whether it changed a register.
  */
 export async function raiseEpochs(
   { deps: { cluster }, clock }: RestateContext,
@@ -31,7 +32,8 @@ export async function raiseEpochs(
     const key = `${EPOCH_PREFIX}${partitionId}`;
     const { bytes = new Uint8Array(), version: expected } = (await cluster.registers.get(key)) ?? {};
     const { freeze, ...stored } = requireDecoded(key, decodeEpoch(partitionId, bytes));
-    // Production's versions may also have come from the clock, and a node stops if two replica sets share a version.
+    // Production's versions may also have come from the clock, and a node stops if two replica sets share a
+    // version.
     const isOvertaken = Math.max(seen.currentVersion, guessed - REFRESH_S) > stored.currentVersion;
     if (freeze !== FREEZE_REASON || !(unfreezes || isOvertaken)) return false;
     const applied = replicas.flatMap((one) => (one.partitionId === partitionId && one.leaderEpoch) || []);

@@ -21,7 +21,9 @@ interface Position {
   readonly loglet: Loglet;
   /** Every record before this LSN is on a write quorum. */
   committed: bigint;
-  /** The next LSN of each node that was ahead of `committed`. A log-server refuses to store a record twice. */
+  /**
+   * The next LSN of each node that was ahead of `committed`. A log-server refuses to store a record twice.
+   */
   readonly ahead: ReadonlyMap<number, bigint>;
 }
 
@@ -31,8 +33,9 @@ const MOST_RECORDS = 1n << 31n;
 const STRAGGLER_MS = 500;
 
 /**
- * Acts as the sequencer of one log of a standby. Every LSN receives the record that it has in production, so several
- * feeders cannot contradict each other. After a failure, the next call reads its position from the log-servers.
+ * Acts as the sequencer of one log of a standby. Every LSN receives the record that it has in production, so
+ * several feeders cannot contradict each other. After a failure, the next call reads its position from the
+ * log-servers.
  */
 export class LogFeeder {
   readonly #context: RestateContext;
@@ -92,7 +95,10 @@ export class LogFeeder {
     position.committed += BigInt(batch.length);
   }
 
-  /** Returns `undefined` if the log is sealed at `end` or later. A promotion may have sealed it, so it stays sealed. */
+  /**
+   * Returns `undefined` if the log is sealed at `end` or later. A promotion may have sealed it, so it stays
+   * sealed.
+   */
   async #locate(view: ClusterView, end: bigint): Promise<Position | undefined> {
     const { cluster } = this.#context.deps;
     const readLast = async () => this.#findLast(await readRegister(cluster, CHAINS, decodeChains));
@@ -100,7 +106,8 @@ export class LogFeeder {
     if (last.kind === 'replicated') {
       const { isSealed, ...position } = await this.#askHolders(view, last);
       if (position.committed >= end || !(isSealed || isFull(position))) return position;
-      // Restate seals a loglet whose tail stays uneven. It also repairs the tail, and records the end in the chain.
+      // Restate seals a loglet whose tail stays uneven. It also repairs the tail, and records the end in the
+      // chain.
       await cluster.seal({ logId: this.#logId, reason: 'standby' });
       last = await readLast();
     }
@@ -119,7 +126,9 @@ export class LogFeeder {
     const last = segments.at(-1);
     if (last !== undefined && !hasOwnSegment(segments)) return last;
     throw new DrError('E_STANDBY', {
-      message: `Log ${this.#logId} of the standby was extended by something else, so it no longer matches production.`,
+      message:
+        `Log ${this.#logId} of the standby was extended by something else, so it no longer matches ` +
+        'production.',
       hint: SEED_AGAIN,
     });
   }

@@ -23,7 +23,9 @@ import { CutFinder } from './cutFinder.ts';
 import { openHistory } from './replicator.ts';
 import { loadServices, readRegister, type StandbyContext } from './state.ts';
 
-/** Reads the standby's nodes and production's archive. It changes nothing, and does not contact production. */
+/**
+ * Reads the standby's nodes and production's archive. It changes nothing, and does not contact production.
+ */
 export async function observeStandby(
   { deps, clock }: RestateContext,
   state: StandbyState,
@@ -92,7 +94,7 @@ export async function observeArchive(
     if (newest.number !== source.history)
       return {
         until,
-        outdated: `The archive has begun history ${newest.number}, which does not continue the standby's records.`,
+        outdated: `The archive has begun history ${newest.number}, which the standby cannot continue.`,
       };
     if (newest.logs.length > cut.logs.length) return { until, outdated: 'Production has new partitions.' };
     if (cut.logs.some(({ logId, end }) => (findExtent(newest, logId)?.from ?? 0n) > end))

@@ -25,7 +25,9 @@ import {
   writeState,
 } from './state.ts';
 
-/** The changes that turn a standby into a working cluster, in their order. Every function here is idempotent. */
+/**
+ * The changes that turn a standby into a working cluster, in their order. Every function here is idempotent.
+ */
 
 export interface Ends {
   readonly logs: readonly { readonly logId: number | string; readonly end: bigint }[];
@@ -50,7 +52,8 @@ export function finishAtArchive(
     if (state.cut.logs.some(({ logId, end }) => end < findEnd(planned, logId)))
       throw new DrError('E_PLAN_OUT_OF_DATE', {
         message:
-          'The archive no longer reaches the cut of the plan, so more work would be lost. No partition has a leader yet.',
+          'The archive no longer reaches the cut of the plan, so more work would be lost. No partition ' +
+          'has a leader yet.',
         hint: 'Plan again.',
       });
     await writeState(context.deps.cluster, { ...state, phase: 'final' });
@@ -58,7 +61,9 @@ export function finishAtArchive(
   });
 }
 
-/** Makes the ends of a stopped production the final cut. It needs no proof, because it leaves out no record. */
+/**
+ * Makes the ends of a stopped production the final cut. It needs no proof, because it leaves out no record.
+ */
 export function finishAtEnds(context: StandbyContext, ends: Ends & { readonly at: number }): Promise<void> {
   return retry(context.clock, RETRYING, async () => {
     const state = await enterPhase(context, 'promoting');
@@ -105,7 +110,10 @@ export function sealAtCut(context: StandbyContext): Promise<void> {
   });
 }
 
-/** Gives the nodes production's deployments, subscriptions and rules, and waits until the reachable ones have them. */
+/**
+ * Gives the nodes production's deployments, subscriptions and rules, and waits until the reachable ones have
+ * them.
+ */
 export async function activateServices(context: StandbyContext, plannedAt: number): Promise<void> {
   const {
     deps: { cluster },
@@ -128,7 +136,10 @@ export async function activateServices(context: StandbyContext, plannedAt: numbe
   });
 }
 
-/** Allows elections once a replica of each partition has applied the cut, and so knows production's last epoch. */
+/**
+ * Allows elections once a replica of each partition has applied the cut, and so knows production's last
+ * epoch.
+ */
 export async function electLeaders(context: StandbyContext): Promise<void> {
   const {
     deps: { cluster },
@@ -147,7 +158,9 @@ export async function electLeaders(context: StandbyContext): Promise<void> {
     left = await pollUntil(clock, RETRYING, countUnapplied, (count) => count === 0n);
     if (left >= before)
       throw new DrError('E_UNREACHABLE', {
-        message: `The partitions have yet to apply ${left} records, and made no progress for a minute. No leader was elected.`,
+        message:
+          `The partitions have yet to apply ${left} records, and made no progress for a minute. No leader ` +
+          'was elected.',
         hint: 'Check the output of the nodes, then resume the run.',
       });
   }

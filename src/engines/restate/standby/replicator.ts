@@ -31,8 +31,8 @@ export function watchStandby({ deps, clock }: StandbyContext, { fingerprint }: S
 }
 
 /**
- * Copies the archive into a standby, one proven cut at a time. The follower and a promotion both use it. After any
- * failure, read the state again and create a new one.
+ * Copies the archive into a standby, one proven cut at a time. The follower and a promotion both use it.
+ * After any failure, read the state again and create a new one.
  */
 export class Replicator {
   state: StoredState;

@@ -46,8 +46,8 @@ export async function requireState(cluster: RestateCluster): Promise<StoredState
 }
 
 /**
- * Replaces the state that has this version, or creates it for version 0. Throws `conflict` if another process has
- * changed it, which is how a promotion stops every follower.
+ * Replaces the state that has this version, or creates it for version 0. Throws `conflict` if another process
+ * has changed it, which is how a promotion stops every follower.
  */
 export async function writeState(
   { registers }: RestateCluster,

@@ -32,8 +32,9 @@ const ARRIVING = { forMs: 30_000, everyMs: 100 };
 const FOLLOWER_MS = 2_000;
 
 /**
- * Ends production's logs for a switchover. They are first paused, as for a restore point. Only when the standby has
- * read every record are the seals made permanent, in one write. A failure before that write resumes production.
+ * Ends production's logs for a switchover. They are first paused, as for a restore point. Only when the
+ * standby has read every record are the seals made permanent, in one write. A failure before that write
+ * resumes production.
  */
 export async function stopProduction(
   standby: StandbyContext,
@@ -67,8 +68,8 @@ export async function stopProduction(
 }
 
 /**
- * A leader that cannot append runs for election again, many times a second. A freeze alone keeps the controller's
- * choice of leader, so that node also leaves the replica set, unless it is the only member.
+ * A leader that cannot append runs for election again, many times a second. A freeze alone keeps the
+ * controller's choice of leader, so that node also leaves the replica set, unless it is the only member.
  */
 export async function stopElections(
   production: RestateConnection,

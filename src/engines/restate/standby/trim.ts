@@ -7,8 +7,9 @@ import { watchStandby } from './replicator.ts';
 import type { StandbyContext } from './state.ts';
 
 /**
- * Takes a snapshot of every partition that has changed, and trims its log. Restate does both only on a leader. A
- * replica that later needs a trimmed record loads the snapshot instead. Returns the number of new snapshots.
+ * Takes a snapshot of every partition that has changed, and trims its log. Restate does both only on a
+ * leader. A replica that later needs a trimmed record loads the snapshot instead. Returns the number of new
+ * snapshots.
  */
 export async function trimStandby(
   context: StandbyContext,

@@ -16,7 +16,8 @@ export const restateFailover: RestateScenario = {
   name: 'restate-failover',
   title: 'Restate: production is lost, and a warm standby takes over',
   about:
-    'Three more nodes follow the archive while calls continue. Production and its follower are then killed, and the standby is promoted.',
+    'Three more nodes follow the archive while calls continue. Production and its follower are then ' +
+    'killed, and the standby is promoted.',
   playbook: 'restate-failover',
   cluster: { metaStores: ['builtin'], backup: 'stale' },
   callers: 'call on',

@@ -7,8 +7,8 @@ import { paths, type Sandbox, saveSandbox } from '../layout.ts';
 import { nodeConfig, nodeConfigPath, restateSandboxConfig } from './members.ts';
 
 /**
- * Lays out a sandbox of empty nodes for a standby of `production`, and starts none of them. It shares production's
- * application and repository. `settings` replace parts of its configuration file.
+ * Lays out a sandbox of empty nodes for a standby of `production`, and starts none of them. It shares
+ * production's application and repository. `settings` replace parts of its configuration file.
  */
 export async function createSecondSite(
   production: Sandbox,

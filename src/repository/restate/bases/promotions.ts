@@ -4,7 +4,10 @@ import { createObject } from '../../documents.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
 
-/** States that a standby has replaced a cluster. It is stored with the old cluster, whose follower looks for it. */
+/**
+ * States that a standby has replaced a cluster. It is stored with the old cluster, whose follower looks for
+ * it.
+ */
 const promotionSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('restate-promotion'),
@@ -20,7 +23,9 @@ function promotionKey(fingerprint: bigint | string): string {
   return `restate-bases/${fingerprint}/promotion.json`;
 }
 
-/** Idempotent. The first promotion is never replaced, so two standbys can find out which of them came first. */
+/**
+ * Idempotent. The first promotion is never replaced, so two standbys can find out which of them came first.
+ */
 export async function writePromotion(
   repository: Repository,
   { fingerprint, successor, promotedAt }: Promotion,
@@ -35,7 +40,10 @@ export async function writePromotion(
   await createObject(repository, promotionKey(fingerprint), encodeDocument(document));
 }
 
-/** A damaged, forged or misplaced document is ignored, because it must not stop the backups of a running cluster. */
+/**
+ * A damaged, forged or misplaced document is ignored, because it must not stop the backups of a running
+ * cluster.
+ */
 export async function readPromotion(
   repository: Repository,
   fingerprint: bigint | string,

@@ -26,12 +26,14 @@ interface Loaded extends Listing {
   history: History;
 }
 
-/** After this many polls without a batch, the history is listed, which finds new writers and skipped batches. */
+/**
+ * After this many polls without a batch, the history is listed, which finds new writers and skipped batches.
+ */
 const MISSES_BEFORE_LISTING = 6;
 
 /**
- * Reads a history while it grows. Loading a history reads every batch since its last checkpoint, so a poll instead asks
- * for the key that each writer will use next.
+ * Reads a history while it grows. Loading a history reads every batch since its last checkpoint, so a poll
+ * instead asks for the key that each writer will use next.
  */
 export class HistoryTail {
   readonly #repository: Repository;

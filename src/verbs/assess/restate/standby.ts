@@ -33,8 +33,9 @@ const CODES: Partial<Record<StandbyAlarm['kind'], FindingCode>> = {
 };
 
 /**
- * Returns the findings of a standby, or `undefined` if the nodes are not one. They replace all other findings: a standby
- * has no leaders, no services and another fingerprint on purpose, and a "repair" would start a second production.
+ * Returns the findings of a standby, or `undefined` if the nodes are not one. They replace all other
+ * findings: a standby has no leaders, no services and another fingerprint on purpose, and a "repair" would
+ * start a second production.
  */
 export async function findStandby(
   context: RestateContext,
@@ -61,7 +62,9 @@ export async function findStandby(
       : await observeStandby(context, state);
   });
   if (isPortError(observation)) {
-    const message = `The metadata store of the standby cannot be read: ${causeOf(observation)} Bring its nodes back. ${SEED_AGAIN}`;
+    const message =
+      `The metadata store of the standby cannot be read: ${causeOf(observation)} Bring its nodes back. ` +
+      `${SEED_AGAIN}`;
     return looksLikeStandby
       ? [toFinding('STANDBY_DEGRADED', message), toFinding('STANDBY', 'These nodes are a standby.')]
       : undefined;
@@ -75,12 +78,15 @@ export async function findStandby(
     ),
     toFinding(
       'STANDBY',
-      `These nodes are a standby of cluster ${source.fingerprint}. Their last proven cut is at ${momentText(cut.at)}.`,
+      `These nodes are a standby of cluster ${source.fingerprint}. Their last proven cut is at ` +
+        `${momentText(cut.at)}.`,
     ),
   ].sort((a, b) => order.indexOf(a.code) - order.indexOf(b.code));
 }
 
-/** Nodes that restart without a majority know no chains. Their snapshot destination still shows what they are. */
+/**
+ * Nodes that restart without a majority know no chains. Their snapshot destination still shows what they are.
+ */
 async function isRestartingStandby(
   { partitionSnapshots: destination, backups, fingerprint }: RestateDeps,
   nodes: readonly NodeEvidence[],
@@ -143,7 +149,9 @@ export async function findReplacement(
     return undefined;
   const { value } = await orUnreadable(() => readPromotion(backups.repository, fingerprint));
   if (value === undefined) return undefined;
-  const advice = `If this configuration lists the promoted nodes, set \`cluster.fingerprint\` to "${value.successor}". To reuse the old nodes as a standby, empty them.`;
+  const advice =
+    `If this configuration lists the promoted nodes, set \`cluster.fingerprint\` to "${value.successor}". ` +
+    'To reuse the old nodes as a standby, empty them.';
   return [toFinding('CLUSTER_REPLACED', `${describePromotion(value)} ${advice}`)];
 }
 

@@ -15,7 +15,9 @@ async function* read({ from, to }) {
   yield sampleRecords(0, from, to);
 }
 
-/** Log-servers with Restate's rules for a store. `fails` is asked before a write and again before its reply. */
+/**
+ * Log-servers with Restate's rules for a store. `fails` is asked before a write and again before its reply.
+ */
 function setUp(chain, fails = () => false) {
   const servers = IDS.map(() => ({
     localTail: 1n,

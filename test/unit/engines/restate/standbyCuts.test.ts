@@ -67,7 +67,8 @@ test.each(Array.from({ length: 20 }, (_, seed) => seed))(
   async (seed) => {
     const random = new SeededRandom(seed);
     const world = await setUp(seed % 2 === 0 ? '1.7' : '1.8');
-    // Messages to different partitions overtake each other. A sender's numbers may continue from before the base.
+    // Messages to different partitions overtake each other. A sender's numbers may continue from before the
+    // base.
     const senders = LOGS.map(() => ({
       first: 50 * random.below(2),
       sent: 0,
@@ -125,7 +126,7 @@ test.each(Array.from({ length: 20 }, (_, seed) => seed))(
   },
 );
 
-test('a cut waits for the deployment to which it pins an invocation, and takes it from beyond the cut', async () => {
+test('a cut waits for the deployment of a pinned invocation, and takes it from beyond the cut', async () => {
   const world = await setUp();
   world.add(0, { kind: 'pin', invocation: 'i', deployment: 'new' });
   await world.store();

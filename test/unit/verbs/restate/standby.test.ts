@@ -66,7 +66,7 @@ test.each(['answers', 'archive', 'rejects', 'unknown'] as const)(
   },
 );
 
-test('a standby that cannot reach the end of the repository needs a consent, and allows no switchover', () => {
+test('a standby that cannot catch up needs a consent, and allows no switchover', () => {
   for (const evidence of [
     toEvidence({ archive: { outdated: 'New history.' } }),
     toEvidence({}, ['Damage.']),
@@ -90,7 +90,7 @@ test.each([{ hasDiverged: true }, { isWritable: false }, { replicas: 0 }])(
   },
 );
 
-test('a standby is out of date after a prune, a new history, and the promotion of another standby', async () => {
+test('a standby is out of date after a prune, a new history, and another promotion', async () => {
   const sample = await SampleArchive.filled();
   const observe = () => observeArchive(sample.sets(), state);
   expect(await observe()).toEqual({ until: 101 });

@@ -3,8 +3,9 @@ import { type Book, findPartition, type Ledger, listAccounts, type Payment } fro
 /** The damage that a recovery has announced. Without any of these fields, nothing may be missing. */
 export interface Allowance {
   /**
-   * The cluster went back to the restore point made at `at`. The old cluster had stopped by `until`. The cut of a
-   * standby is not one instant, so its promotion also states the time of the newest record that it retains.
+   * The cluster went back to the restore point made at `at`. The old cluster had stopped by `until`. The cut
+   * of a standby is not one instant, so its promotion also states the time of the newest record that it
+   * retains.
    */
   readonly restorePoint?: { readonly at: number; readonly until: number; readonly newestAt?: number };
   /**
