@@ -10,7 +10,9 @@ export function summarizeLoss(loss: StandbyLoss | undefined): string {
   if (loss === undefined)
     return 'Loss: none. The standby receives every record that production has committed.';
   const between =
-    loss.newestAt > loss.at ? ` Some of the next ${durationText(loss.newestAt - loss.at)} is retained.` : '';
+    loss.newestAt > loss.at
+      ? ` Some of the next ${durationText(loss.newestAt - loss.at)} may be retained.`
+      : '';
   return `Loss: the work that production did after ${formatTime(loss.at)}.${between}`;
 }
 

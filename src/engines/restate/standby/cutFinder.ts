@@ -50,6 +50,8 @@ const RECORD_OVERHEAD = 500;
 const LOOK_BACK = 2_000n;
 /** The clocks of production's nodes differ by less than this. */
 const SKEW_MS = 5_000;
+/** Restate stamps records from a cached clock, so a record can appear older than its own request. */
+const STAMP_LAG_MS = 100;
 const LOGS_AT_A_TIME = 8;
 
 /**
@@ -231,7 +233,7 @@ export class CutFinder {
       outside.reduce((time, one) => Math.min(time, one.createdAt - 1), readUntil),
     );
     const newestAt = inside.reduce(
-      (time, one) => Math.max(time, one.createdAt),
+      (time, one) => Math.max(time, one.createdAt + STAMP_LAG_MS),
       Math.max(at, before.newestAt),
     );
     this.#times = { at, newestAt };

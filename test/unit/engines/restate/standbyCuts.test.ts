@@ -169,7 +169,7 @@ test('the loss lists exactly the archived calls beyond the cut', async () => {
   await world.advance();
   expect(world.finder.describeLoss()).toEqual({
     at: 1,
-    newestAt: 1,
+    newestAt: 101,
     archivedUntil: 4,
     records: 3,
     calls: [{ id: formatInvocationId(1n, 2n), target: 'cart/alice/add', idempotencyKey: 'k2' }],
