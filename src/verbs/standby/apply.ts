@@ -131,8 +131,7 @@ function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> 
       tails.from({
         name: 'verify',
         describe:
-          'Call every partition as a client does, until it answers. Clients can use the cluster from ' +
-          'then on.',
+          'Call every partition as a client does, until it answers. Clients can then use the cluster.',
         run: (input: Promoting) => Promise.all(plan.logs.map((log) => findTail(input, log))),
       }),
       production !== undefined && {

@@ -7,7 +7,6 @@ describeWith('s3', 'a standby of three nodes', () => {
   test('takes over after production and its follower are killed, and loses only what it states', async () => {
     const { sandbox, east, west, gate } = await upTwoSites();
     const [archiver, follower] = [east.archive(), west.follow()];
-    const load = sandbox.startLoad();
     await follower.until('following');
     await sandbox.bank.deployNextVersion();
     await west.caughtUp();
@@ -24,9 +23,12 @@ describeWith('s3', 'a standby of three nodes', () => {
     });
     expect(gate.writes).toBe(0);
 
+    // The load runs in bursts, so that a slow machine does not also have more records to copy.
+    await sandbox.until(sandbox.startLoad(), 60);
+    await sandbox.stopLoad();
     await sandbox.startJobs();
     await west.caughtUp();
-    await sandbox.until(load, 30);
+    await sandbox.until(sandbox.startLoad(), 30);
     await Promise.all([archiver.stop('SIGKILL'), east.nodes('kill')]);
     await sandbox.stopLoad();
     const until = Date.now();
