@@ -29,8 +29,8 @@ interface Guide {
 }
 
 /**
- * `guide`: assesses the cluster, says in one sentence what is wrong and what still works, asks at most three questions,
- * and runs the playbook that fits. If it cannot prompt, it only prints its proposal.
+ * `guide`: assesses the cluster, says in one sentence what is wrong and what still works, asks at most three
+ * questions, and runs the playbook that fits. If it cannot prompt, it only prints its proposal.
  */
 export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   const options = given.forCommand('playbook run');
@@ -145,7 +145,8 @@ async function askToResume(guide: Guide, { command, startedAt }: Guidance['open'
       },
     ],
     explanation:
-      'A playbook that was stopped or killed can resume at the same step. If the situation has changed since then, it refuses that step, and you can start a new run.',
+      'A playbook that was stopped or killed can resume at the same step. ' +
+      'If the situation has changed since then, it refuses that step, and you can start a new run.',
   });
   return answer === 'go-on';
 }
@@ -162,7 +163,8 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
       consequence: `${because[0] ?? ''} Takes ${minutesText(minutes)}.`,
     })),
     explanation:
-      'The most urgent playbook is listed first: restoring the chain or appends comes before restoring copies. When it has finished, run the guide again for the next one.',
+      'The most urgent playbook is listed first: restoring the chain or appends comes before ' +
+      'restoring copies. When it has finished, run the guide again for the next one.',
   });
 }
 
@@ -181,7 +183,8 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
           value: 'run',
           title: 'Begin',
           consequence:
-            'Guides you through the playbook. Nothing is changed until you have seen a plan and typed the name of the cluster.',
+            'Guides you through the playbook. ' +
+            'Nothing is changed until you have seen a plan and typed the name of the cluster.',
         },
         { value: 'read', title: 'Read all of it first', consequence: 'Prints every step, then asks again.' },
         {
@@ -214,7 +217,8 @@ async function offerPractice(
         value: 'drill',
         title: 'Run a drill on a temporary cluster',
         consequence:
-          'Starts a separate cluster on this machine, destroys its MetaStore under load, and recovers it. This takes about a minute, and does not touch your cluster.',
+          'Starts a separate cluster on this machine, destroys its MetaStore under load, ' +
+          'and recovers it. This takes about a minute, and does not touch your cluster.',
       },
       ...planned.map(({ id, title, minutes }) => ({
         value: id,
@@ -223,7 +227,8 @@ async function offerPractice(
       })),
     ],
     explanation:
-      'Nothing needs to be done. A drill shows whether you can run a recovery from this machine, and how long it takes.',
+      'Nothing needs to be done. A drill shows whether you can run a recovery from this machine, ' +
+      'and how long it takes.',
   });
   if (answer === 'drill') return runner.pass(['drill', 'run', practice]);
   const playbook = planned.find(({ id }) => id === answer);
@@ -250,7 +255,8 @@ function whereNothingAnswers({ driver, repository }: AnyConfig): string {
   if (repository === undefined) return `${check} Keep every disk: no repository is configured.`;
   const lost =
     driver === 'restate'
-      ? '`vlog-dr playbook run restate-cluster-lost` restores it from copies of the nodes’ volumes, and `vlog-dr playbook run restate-point-in-time` from the repository alone.'
+      ? '`vlog-dr playbook run restate-cluster-lost` restores it from copies of the nodes’ volumes, ' +
+        'and `vlog-dr playbook run restate-point-in-time` from the repository alone.'
       : '`vlog-dr restore-point list` shows the restore points.';
   return `${check} If everything is lost, ${lost}`;
 }
@@ -299,5 +305,8 @@ function guidanceText(guidance: Guidance, config: AnyConfig): string {
 function withoutProposal({ verdict, practice, next }: Guidance, config: AnyConfig): string {
   if (verdict === 'unreachable') return whereNothingAnswers(config);
   if (verdict !== 'ok') return noPlaybook(next);
-  return `Nothing needs to be done. Next: practise on a temporary cluster with \`vlog-dr drill run ${practice}\``;
+  return (
+    'Nothing needs to be done. ' +
+    `Next: practise on a temporary cluster with \`vlog-dr drill run ${practice}\``
+  );
 }

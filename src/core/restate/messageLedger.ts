@@ -3,8 +3,8 @@ import { type Mention, Mentions, NumberSet } from './mentions.ts';
 import type { RecordContent } from './records.ts';
 
 /**
- * The bounds that a base guarantees for one log. If a record in any log is before that log's `settled`, then every
- * record that caused it is before its own log's `end`.
+ * The bounds that a base guarantees for one log. If a record in any log is before that log's `settled`, then
+ * every record that caused it is before its own log's `end`.
  */
 export interface LogFloor {
   readonly logId: number;
@@ -57,18 +57,19 @@ const MARGIN = 1_000;
 const MAX_MENTIONS = 3_000_000;
 
 /**
- * Decides from the records alone, without any clock, whether a cut of the logs is consistent. Partitions affect each
- * other only through the numbered messages of their outboxes, so a cut is consistent if two rules hold:
+ * Decides from the records alone, without any clock, whether a cut of the logs is consistent. Partitions
+ * affect each other only through the numbered messages of their outboxes, so a cut is consistent if two rules
+ * hold:
  *
- *   1. Every message that a partition has received was enqueued by its sender. A sender's log shows this for number n
- *      only when it drops n or a later number from its outbox, or sends itself such a number.
+ *   1. Every message that a partition has received was enqueued by its sender. A sender's log shows this for
+ *      number n only when it drops n or a later number from its outbox, or sends itself such a number.
  *   2. Every message that a sender has dropped from its outbox was received.
  *
- * A message that is enqueued but not received is harmless, because the restored sender sends it again. Feed the ledger
- * each log in order, up to the cut.
+ * A message that is enqueued but not received is harmless, because the restored sender sends it again. Feed
+ * the ledger each log in order, up to the cut.
  *
- * To limit its memory, the ledger discards the oldest mentions of a long log. It still judges later cuts exactly, but
- * no longer finds a proven cut among the discarded records.
+ * To limit its memory, the ledger discards the oldest mentions of a long log. It still judges later cuts
+ * exactly, but no longer finds a proven cut among the discarded records.
  */
 export class MessageLedger {
   readonly #outboxes: ReadonlyMap<number, Outbox>;
@@ -130,8 +131,9 @@ export class MessageLedger {
   }
 
   /**
-   * Returns the latest cut at or before `wanted` that satisfies both rules, or `undefined` if that cut is below the
-   * floors. Leaving out a record can break a rule elsewhere, so the logs are shortened in turn until none changes.
+   * Returns the latest cut at or before `wanted` that satisfies both rules, or `undefined` if that cut is
+   * below the floors. Leaving out a record can break a rule elsewhere, so the logs are shortened in turn
+   * until none changes.
    */
   findProvenCut(wanted: ReadonlyMap<number, bigint>): ProvenCut | undefined {
     const ends = new Map(wanted);
@@ -207,8 +209,9 @@ export class MessageLedger {
   }
 
   /**
-   * Counts the sequence numbers that other partitions have received from this one, and that its own log does not show
-   * as used. If the cut is inconsistent, the partition would use them again, and its new messages would be ignored.
+   * Counts the sequence numbers that other partitions have received from this one, and that its own log does
+   * not show as used. If the cut is inconsistent, the partition would use them again, and its new messages
+   * would be ignored.
    */
   countFillers(logId: number, end: bigint): bigint {
     const outbox = this.#outboxes.get(logId);

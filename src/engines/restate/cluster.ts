@@ -46,7 +46,10 @@ export interface RecordBatch {
   readonly isFull?: boolean;
 }
 
-/** The records of a cluster's logs, on nodes that have joined it. Throws `NotOffered` if a node speaks an unsupported protocol. */
+/**
+ * The records of a cluster's logs, on nodes that have joined it. Throws `NotOffered` if a node speaks an
+ * unsupported protocol.
+ */
 export interface RecordAccess {
   /** Reads the records that one log-server holds in [from, to], up to a size limit. */
   read(
@@ -57,21 +60,24 @@ export interface RecordAccess {
       readonly to: bigint;
       readonly maxBytes?: number;
       /**
-       * The size of the record before `from`. If it is given, the limit is strict: a first record that exceeds it is not
-       * returned either, provided that the log-server holds the previous record.
+       * The size of the record before `from`. If it is given, the limit is strict: a first record that
+       * exceeds it is not returned either, provided that the log-server holds the previous record.
        */
       readonly previousBytes?: number;
     },
   ): Promise<RecordBatch>;
   /**
-   * Asks a loglet's sequencer for the offset after its last committed record. Returns `undefined` if the node is not, or
-   * no longer, the sequencer. Unlike `findTail`, this never seals or repairs the loglet.
+   * Asks a loglet's sequencer for the offset after its last committed record. Returns `undefined` if the node
+   * is not, or no longer, the sequencer. Unlike `findTail`, this never seals or repairs the loglet.
    */
   askSequencer(
     address: string,
     logletId: bigint,
   ): Promise<{ readonly tail: bigint; readonly sealed: boolean } | undefined>;
-  /** Stores records on one log-server, in a loglet that no chain names yet. Storing the same records again is harmless. */
+  /**
+   * Stores records on one log-server, in a loglet that no chain names yet. Storing the same records again is
+   * harmless.
+   */
   store(
     address: string,
     loglet: LogletWrite,
@@ -93,8 +99,9 @@ export interface RecordAccess {
 }
 
 /**
- * A running Restate cluster, reached through its own API. Reads change nothing. Every call may throw `PortError`. If
- * this version of Restate does not offer a call, the error is `notFound` and names the missing feature.
+ * A running Restate cluster, reached through its own API. Reads change nothing. Every call may throw
+ * `PortError`. If this version of Restate does not offer a call, the error is `notFound` and names the
+ * missing feature.
  */
 export interface RestateCluster {
   readonly kind: 'restate';
@@ -103,30 +110,40 @@ export interface RestateCluster {
   readonly records: RecordAccess;
 
   /**
-   * Queries every configured address and every address in the nodes' own caches. Never throws for an unreachable node.
+   * Queries every configured address and every address in the nodes' own caches. Never throws for an
+   * unreachable node.
    */
   observe(): Promise<readonly NodeEvidence[]>;
 
-  /** Asks one node who it is and which versions of the registers it caches. This is much cheaper than `observeNode`. */
+  /**
+   * Asks one node who it is and which versions of the registers it caches. This is much cheaper than
+   * `observeNode`.
+   */
   identify(address: string): Promise<NodeIdent>;
 
-  /** The time by one node's clock, in milliseconds since 1970; `undefined` unless it has joined and has the admin role. */
+  /**
+   * The time by one node's clock, in milliseconds since 1970; `undefined` unless it has joined and has the
+   * admin role.
+   */
   readTime(address: string): Promise<number | undefined>;
 
-  /** Like `readTime`, but rounded down to a second. Every node reports it, even one that is not provisioned. */
+  /**
+   * Like `readTime`, but rounded down to a second. Every node reports it, even one that is not provisioned.
+   */
   readDate(address: string): Promise<number | undefined>;
 
   /** Queries one address that `observe` does not know. The node is not used for anything else. */
   observeNode(address: string): Promise<NodeEvidence>;
 
   /**
-   * Looks for evidence that nodes which are unreachable in `observed` are running. Takes a few seconds if a node has
-   * only just stopped.
+   * Looks for evidence that nodes which are unreachable in `observed` are running. Takes a few seconds if a
+   * node has only just stopped.
    */
   signsOfLife(observed: readonly NodeEvidence[]): Promise<readonly SignOfLife[]>;
 
   /**
-   * Returns one log-server's copies of these loglets. A log-server answers this even before it has joined a cluster.
+   * Returns one log-server's copies of these loglets. A log-server answers this even before it has joined a
+   * cluster.
    */
   copies(address: string, logletIds: readonly bigint[]): Promise<readonly ScatteredCopy[]>;
 
@@ -136,29 +153,38 @@ export interface RestateCluster {
     request: { readonly logletId: bigint; readonly from: bigint; readonly to: bigint },
   ): Promise<readonly DigestRange[]>;
 
-  /** The partitions as reported by the first node that can answer; `undefined` if none can, because none has joined. */
+  /**
+   * The partitions as reported by the first node that can answer; `undefined` if none can, because none has
+   * joined.
+   */
   partitions(): Promise<readonly PartitionStatus[] | undefined>;
   /**
-   * The replicas on the reachable nodes. A replica that has applied nothing yet cannot help a partition whose log was
-   * trimmed.
+   * The replicas on the reachable nodes. A replica that has applied nothing yet cannot help a partition whose
+   * log was trimmed.
    */
   replicas(): Promise<readonly ReplicaStatus[] | undefined>;
   /**
-   * Tests whether a partition serves its clients, with a call that makes its leader write and apply a record. The
-   * record has no effect.
+   * Tests whether a partition serves its clients, with a call that makes its leader write and apply a record.
+   * The record has no effect.
    */
   answers(partitionId: number): Promise<PartitionAnswer>;
   /** The advertised addresses of the admin API, and whether this machine can use each. */
   admins(): Promise<readonly AdminStatus[]>;
   /** The settings of the nodes that have joined; empty if this version does not expose them. */
   settings(): Promise<readonly NodeSettings[]>;
-  /** Whether the answering node is configured with a partition snapshot repository. Never returns its location. */
+  /**
+   * Whether the answering node is configured with a partition snapshot repository. Never returns its
+   * location.
+   */
   snapshotRepository(): Promise<'configured' | 'none' | 'unknown'>;
   /** The snapshot destinations of the nodes that answer, with `null` for none. They may contain secrets. */
   snapshotDestinations(): Promise<readonly (string | null)[]>;
   /** A node reports these even before it has joined a cluster. */
   capabilities(address: string): Promise<Capabilities>;
-  /** The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions nothing. */
+  /**
+   * The features that the nodes would give a new cluster; `undefined` if no node reports them. Provisions
+   * nothing.
+   */
   defaultFeatures(): Promise<readonly string[] | undefined>;
   /** The sequencers of the loglets that nodes have in memory. */
   sequencers(): Promise<readonly SequencerStatus[] | undefined>;
@@ -173,8 +199,8 @@ export interface RestateCluster {
   findTail(logId: number): Promise<{ readonly state: 'open' | 'sealed'; readonly lsn: bigint }>;
 
   /**
-   * Seals the last segment and records the seal in the chain, at LSN `tail` if given. Needs an f-majority and a
-   * writable store.
+   * Seals the last segment and records the seal in the chain, at LSN `tail` if given. Needs an f-majority and
+   * a writable store.
    */
   seal(request: { readonly logId: number; readonly tail?: bigint; readonly reason: string }): Promise<{
     readonly lsn: bigint;
@@ -184,26 +210,26 @@ export interface RestateCluster {
   sealAndExtend(request: ExtendRequest): Promise<void>;
 
   /**
-   * Sets the replication of new segments and partitions. The change is durable when this resolves; nodes learn of it
-   * from each other.
+   * Sets the replication of new segments and partitions. The change is durable when this resolves; nodes
+   * learn of it from each other.
    */
   setReplication(replication: { readonly log: Replication; readonly partition?: Replication }): Promise<void>;
 
   /**
-   * Asks the controller to read the partitions' epochs from the store now. The controller also does so every 30
-   * seconds.
+   * Asks the controller to read the partitions' epochs from the store now. The controller also does so every
+   * 30 seconds.
    */
   rereadEpochs(): Promise<void>;
 
   /**
-   * Makes a node flush the applied state of its partitions to disk. After a restart, the partitions resume from that
-   * state.
+   * Makes a node flush the applied state of its partitions to disk. After a restart, the partitions resume
+   * from that state.
    */
   flushPartitions(address: string): Promise<void>;
 
   /**
-   * Writes a partition's current state to the snapshot repository, from which new replicas start. With `minLsn`, the
-   * call fails unless the snapshot covers that record.
+   * Writes a partition's current state to the snapshot repository, from which new replicas start. With
+   * `minLsn`, the call fails unless the snapshot covers that record.
    */
   snapshotPartition(partitionId: number, minLsn?: bigint): Promise<void>;
 
@@ -213,15 +239,21 @@ export interface RestateCluster {
    */
   snapshotReplica(address: string, partitionId: number): Promise<bigint>;
 
-  /** Provisions a cluster without partitions through the waiting node at `address`. Does nothing if it is provisioned. */
+  /**
+   * Provisions a cluster without partitions through the waiting node at `address`. Does nothing if it is
+   * provisioned.
+   */
   provision(address: string, replication: Replication): Promise<void>;
 
-  /** Deletes the records up to and including `upTo`. A replica that would need them starts from a snapshot instead. */
+  /**
+   * Deletes the records up to and including `upTo`. A replica that would need them starts from a snapshot
+   * instead.
+   */
   trim(logId: number, upTo: bigint): Promise<void>;
 
   /**
-   * Removes a lost node from the built-in store, where it would otherwise count towards the majority forever. Does
-   * nothing if the node is not a member.
+   * Removes a lost node from the built-in store, where it would otherwise count towards the majority forever.
+   * Does nothing if the node is not a member.
    */
   removeFromStore(nodeId: number): Promise<void>;
 
@@ -245,8 +277,8 @@ export interface NodeLocation {
 }
 
 /**
- * Stops and starts nodes. If the operator controls them, each call prints instructions and waits until it observes
- * their effect. Every call is idempotent.
+ * Stops and starts nodes. If the operator controls them, each call prints instructions and waits until it
+ * observes their effect. Every call is idempotent.
  */
 export interface NodeControl {
   readonly controlledBy: 'tool' | 'operator';
@@ -254,16 +286,22 @@ export interface NodeControl {
   readonly through?: string;
   readonly locations: readonly NodeLocation[];
   /**
-   * `in order` is a graceful shutdown: it may take a while, and the node's state is on disk afterwards. A log-server
-   * persists the acknowledged tail only every ten seconds. If it is killed before that, it serves no records beyond the
-   * persisted tail.
+   * `in order` is a graceful shutdown: it may take a while, and the node's state is on disk afterwards. A
+   * log-server persists the acknowledged tail only every ten seconds. If it is killed before that, it serves
+   * no records beyond the persisted tail.
    */
   stop(node: NodeLocation, how: 'in order' | 'at once'): Promise<void>;
   /** Copies the stopped node's part of the built-in store, then moves it aside. Returns its new location. */
   setMetadataAside(node: NodeLocation, runId: string): Promise<string>;
-  /** Moves the state of the stopped node's partitions aside, so that it is rebuilt from their logs. Deletes nothing. */
+  /**
+   * Moves the state of the stopped node's partitions aside, so that it is rebuilt from their logs. Deletes
+   * nothing.
+   */
   setPartitionsAside(node: NodeLocation, runId: string): Promise<void>;
-  /** Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node. Deletes nothing. */
+  /**
+   * Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node.
+   * Deletes nothing.
+   */
   setDataAside(node: NodeLocation, runId: string): Promise<void>;
   start(node: NodeLocation): Promise<void>;
   /** Reads from a stopped node's directory which node and cluster it belongs to. Never opens a database. */
@@ -273,13 +311,13 @@ export interface NodeControl {
 }
 
 /**
- * Local storage for the registers that a run works on. They may contain secrets of services, so plans never include
- * them.
+ * Local storage for the registers that a run works on. They may contain secrets of services, so plans never
+ * include them.
  */
 export interface RegisterKeep {
   /**
-   * Saves the registers durably, in a file that only its owner can read, and returns the location. Earlier saves of the
-   * run are kept.
+   * Saves the registers durably, in a file that only its owner can read, and returns the location. Earlier
+   * saves of the run are kept.
    */
   save(runId: string, set: RegisterSet): Promise<string>;
   /** Loads registers from the location that `save` returned. Throws `PortError` `corrupt` or `notFound`. */

@@ -20,7 +20,9 @@ type Emptying = RestateApplying<EmptyNodesPlan>;
 
 const RESTORE = nextCommand('restore', '--to', 'latest');
 
-/** All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run. */
+/**
+ * All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run.
+ */
 function emptyNodesSteps({ nodes, startsNodes }: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
   return {
     steps: [
@@ -81,8 +83,10 @@ async function assertStayEmpty({ deps, clock, plan }: Emptying): Promise<void> {
       ? `${node?.name} is part of the same cluster as before. No data was deleted.`
       : `${node?.name} was emptied, but has been provisioned again. No data was deleted.`,
     hint: isUnchanged
-      ? 'Check that its `dataDir` is correct and that the configuration lists every node. Then run `vlog-dr empty-nodes` again.'
-      : 'Set `auto-provision = false` on every node, and turn off anything else that provisions it. Then run `vlog-dr empty-nodes` again.',
+      ? 'Check that its `dataDir` is correct and that the configuration lists every node. ' +
+        'Then run `vlog-dr empty-nodes` again.'
+      : 'Set `auto-provision = false` on every node, and turn off anything else that provisions it. ' +
+        'Then run `vlog-dr empty-nodes` again.',
   });
 }
 
@@ -138,7 +142,8 @@ export const emptyNodesKind: PlanKind<EmptyNodesPlan> = {
           ? `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`
           : `Run the commands above, which move the data of ${names} into the subdirectory ${setAsideAs}.`,
         !plan.startsNodes &&
-          'The nodes are stopped. Give them an empty metadata store and `auto-provision = false`, and start them.',
+          'The nodes are stopped. ' +
+            'Give them an empty metadata store and `auto-provision = false`, and start them.',
       ).join('\n'),
       next: plan.isForStandby ? nextCommand('standby follow') : RESTORE,
       exit: plan.startsNodes ? EXIT.done : EXIT.attention,

@@ -15,7 +15,10 @@ const nodeSchema = z.strictObject({
   dataDir: z.string().exactOptional(),
   /** The cluster whose data the node holds. */
   fingerprint: z.string().regex(/^\d{1,20}$/),
-  /** The node may hold records of the cluster that is to be restored, including some that the repository lacks. */
+  /**
+   * The node may hold records of the cluster that is to be restored, including some that the repository
+   * lacks.
+   */
   mayHoldOldRecords: z.boolean(),
   /** The node belongs to another cluster, which may have accepted calls. */
   mayHoldNewWork: z.boolean(),
@@ -29,7 +32,10 @@ export const emptyNodesPlanSchema = z.strictObject({
   dataUntil: z.number().exactOptional(),
   /** The nodes whose data is moved aside. */
   nodes: z.array(nodeSchema),
-  /** False if the metadata is in etcd or an object store, which the operator must empty before the nodes start. */
+  /**
+   * False if the metadata is in etcd or an object store, which the operator must empty before the nodes
+   * start.
+   */
   startsNodes: z.boolean(),
   /**
    * Present if the nodes are a standby, or were replaced by one. They are then seeded instead of restored.
@@ -43,7 +49,9 @@ export const emptyNodesResultSchema = plannedResult(emptyNodesPlanSchema.shape, 
   setAsideAs: z.string(),
 });
 
-/** Plans to empty every node that holds data, because a single one that is left prevents the restore. Pure. */
+/**
+ * Plans to empty every node that holds data, because a single one that is left prevents the restore. Pure.
+ */
 export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<string>): Draft<EmptyNodesPlan> {
   const { backedUp, remains } = state;
   const occupied = remains.nodes.filter(holdsData);
@@ -93,11 +101,13 @@ function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]):
   const own = occupied.filter(({ other }) => other === undefined).map(({ name }) => name);
   return listOf(
     backedUp.dataUntil === undefined &&
-      `The repository has no snapshots or records of cluster ${backedUp.fingerprint}, so there is nothing to restore onto empty nodes.`,
+      `The repository has no snapshots or records of cluster ${backedUp.fingerprint}, ` +
+        'so there is nothing to restore onto empty nodes.',
     own.length > 0 &&
       !state.isReplaced &&
       judgeRemains(remains) === undefined &&
-      `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. \`vlog-dr assess\` says how to recover with that data.`,
+      `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. ` +
+        '`vlog-dr assess` says how to recover with that data.',
     ...occupied.map((node) => findNodeObstacle(state, node)),
   );
 }
@@ -107,11 +117,21 @@ function findNodeObstacle(
   { name, address, other }: NodeContents,
 ): string | false {
   if (other?.restoredAt !== undefined)
-    return `${name} is part of the cluster that was restored from this one at ${momentText(other.restoredAt)}. Set \`cluster.fingerprint\` to "${other.fingerprint}".`;
+    return (
+      `${name} is part of the cluster that was restored from this one at ${momentText(other.restoredAt)}. ` +
+      `Set \`cluster.fingerprint\` to "${other.fingerprint}".`
+    );
   if (other !== undefined && (other.isInUse || other.name !== remains.clusterName))
-    return `${name} is part of cluster ${other.name} (fingerprint ${other.fingerprint}), which has ${other.isInUse ? 'services and backups of its own' : 'another name'}. Check the addresses in the configuration.`;
+    return (
+      `${name} is part of cluster ${other.name} (fingerprint ${other.fingerprint}), ` +
+      `which has ${other.isInUse ? 'services and backups of its own' : 'another name'}. ` +
+      'Check the addresses in the configuration.'
+    );
   if (other?.renamedTo !== undefined)
-    return `The node at ${address} is named ${other.renamedTo}, not ${name}, and the directory of ${name} may still hold the old data. If it does not, correct the entry in \`nodes\`.`;
+    return (
+      `The node at ${address} is named ${other.renamedTo}, not ${name}, and the directory of ${name} ` +
+      'may still hold the old data. If it does not, correct the entry in `nodes`.'
+    );
   const isLocated =
     name !== address && (controlledBy === 'operator' || locations.some((one) => one.name === name));
   return (
@@ -124,11 +144,15 @@ function listRisks({ backedUp, provisionsItself }: EmptyingState, nodes: readonl
   const used = nodes.filter((node) => node.mayHoldNewWork).map(({ name }) => name);
   return listOf(
     old.length > 0 &&
-      `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, where the repository ends. The restored cluster will not have that work.`,
+      `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, ` +
+        'where the repository ends. The restored cluster will not have that work.',
     used.length > 0 &&
-      `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. The restored cluster will not have those calls.`,
+      `${listed(used)} may hold the ONLY COPY of calls that the new cluster has accepted. ` +
+        'The restored cluster will not have those calls.',
     nodes.length > 0 &&
       provisionsItself &&
-      'A node runs with `auto-provision = true`, and would form another new cluster. Before you apply this plan, set `auto-provision = false` in its configuration file, or RESTATE_AUTO_PROVISION=false in its environment.',
+      'A node runs with `auto-provision = true`, and would form another new cluster. ' +
+        'Before you apply this plan, set `auto-provision = false` in its configuration file, ' +
+        'or RESTATE_AUTO_PROVISION=false in its environment.',
   );
 }

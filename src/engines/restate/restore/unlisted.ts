@@ -6,9 +6,10 @@ import { readPromotion, writePromotion } from '../../../repository/restate/bases
 import { withMethods } from '../../../system/ports.ts';
 
 /**
- * A restored cluster is *unlisted* if the repository knows nothing of it: it is a copy, or it was restored with keys that
- * may only read the repository. The restore then describes it in its snapshot destination. A cluster that is not a copy
- * also leaves its origin there, until a backup moves that origin into the repository.
+ * A restored cluster is *unlisted* if the repository knows nothing of it: it is a copy, or it was restored
+ * with keys that may only read the repository. The restore then describes it in its snapshot destination. A
+ * cluster that is not a copy also leaves its origin there, until a backup moves that origin into the
+ * repository.
  */
 
 const PREFIX = 'vlog-dr/restored/';
@@ -30,7 +31,10 @@ export async function writeUnlisted(
   await destination.put(`${PREFIX}${fingerprint}.json`, Buffer.from(document));
 }
 
-/** Returns the addresses of an unlisted cluster's nodes, or `undefined` if the destination does not describe it. */
+/**
+ * Returns the addresses of an unlisted cluster's nodes, or `undefined` if the destination does not describe
+ * it.
+ */
 export async function readUnlisted(
   destination: Repository,
   fingerprint: bigint,

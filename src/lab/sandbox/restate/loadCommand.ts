@@ -34,7 +34,8 @@ export async function loadRestate(
     [
       `${acknowledged} ${isBank ? 'payments' : 'additions'} acknowledged, ${unknown} unknown, ` +
         `in ${(elapsedMs / 1000).toFixed(1)} s.`,
-      `Next: ${inlineCommand('sandbox load', ...(isBank ? ['--bank'] : []), '--check', '--dir', sandbox.dir)}`,
+      'Next: ' +
+        `${inlineCommand('sandbox load', ...(isBank ? ['--bank'] : []), '--check', '--dir', sandbox.dir)}`,
     ].join('\n'),
   );
   return unknown === 0 ? EXIT.done : EXIT.attention;

@@ -9,11 +9,14 @@ export interface Allowance {
    */
   readonly restorePoint?: { readonly at: number; readonly until: number; readonly newestAt?: number };
   /**
-   * These partitions may have lost records. Payments acknowledged before `since` were complete in the part of the log that
-   * survived, and payments begun after `until` are new work. Both must be intact.
+   * These partitions may have lost records. Payments acknowledged before `since` were complete in the part of
+   * the log that survived, and payments begun after `until` are new work. Both must be intact.
    */
   readonly losses?: readonly { readonly partition: number; readonly since: number; readonly until: number }[];
-  /** The invocations that the recovery listed as stuck and the operator killed, by target, such as `account/a3/pay`. */
+  /**
+   * The invocations that the recovery listed as stuck and the operator killed, by target, such as
+   * `account/a3/pay`.
+   */
   readonly killed?: readonly string[];
 }
 
@@ -25,7 +28,10 @@ export interface Observation {
   readonly probes: readonly string[];
   /** The versions of the deployments that ran them. */
   readonly probeVersions: readonly number[];
-  /** The jobs that the check tried to finish, with the version of the deployment that finished each, or `null`. */
+  /**
+   * The jobs that the check tried to finish, with the version of the deployment that finished each, or
+   * `null`.
+   */
   readonly jobs: Readonly<Record<string, number | null>>;
   /** Payments whose repeated request got no answer. */
   readonly unanswered: readonly string[];
@@ -58,7 +64,10 @@ export interface Fault {
 
 export interface Judgement {
   readonly faults: readonly Fault[];
-  /** Acknowledged payments that are not in both books, whether or not that was allowed. Those in `killed` are left out. */
+  /**
+   * Acknowledged payments that are not in both books, whether or not that was allowed. Those in `killed` are
+   * left out.
+   */
   readonly lost: readonly Payment[];
   /** Payments and jobs that are incomplete because the operator killed their invocation. */
   readonly killed: readonly Payment[];
@@ -153,7 +162,8 @@ function findFault(
 function isExcused(ledger: Ledger, payment: Payment, entries: Entries, allowance: Allowance): boolean {
   // A restore point is a consistent cut: a payment may be missing from both books, but never from only one.
   if (entries.paid + entries.received === 0 && mayBeRolledBack(payment, allowance)) return true;
-  // The payer's partition stores the idempotency key and the debit together, so no loss explains a second debit.
+  // The payer's partition stores the idempotency key and the debit together, so no loss explains a second
+  // debit.
   if (entries.paid > 1 && payment.via === 'account') return false;
   return mayBeDamaged(ledger, payment, allowance);
 }
@@ -195,7 +205,10 @@ export function isWrittenOff({ writtenOffAt }: Payment, { restorePoint }: Allowa
   return writtenOffAt !== undefined && writtenOffAt < (restorePoint?.at ?? Infinity);
 }
 
-/** Each killed invocation explains at most one incomplete payment, and only one that it could have been working on. */
+/**
+ * Each killed invocation explains at most one incomplete payment, and only one that it could have been
+ * working on.
+ */
 function takeKill(kills: string[], { id, from, to, via, delivery }: Payment, { paid }: Entries): boolean {
   const targets = [
     ...(via === 'job' ? [`order/${id}/run`] : []),
