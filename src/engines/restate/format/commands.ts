@@ -1,6 +1,6 @@
 import { formatInvocationId, parsePartitionKey } from '../../../core/restate/invocationId.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
-import type { Value } from '../../../core/restate/values.ts';
+import type { PartitionTable, Value } from '../../../core/restate/values.ts';
 import { encodeMessage, lengthPrefixed } from './bilrost.ts';
 import { CODEC, COMMAND } from './envelope.ts';
 import { encodeFlexbuffers } from './flexbuffers.ts';
@@ -72,16 +72,41 @@ export function encodeProbeRemoval(probeId: string): NewRecord {
   });
 }
 
+/** Above every epoch that a cluster reaches, including those that a recovery derives from the clock. */
+const LAST_EPOCH = 2n ** 52n;
+const LAST_VERSION = 2 ** 32 - 2;
+
+/**
+ * Announces that the partition has no leader, permanently. Restate sends a query to the leader that the log
+ * announced last, even if that node is not in the cluster. If the record names no node, Restate asks a live
+ * replica instead.
+ */
+export function encodeNoLeader({ from, to }: PartitionTable['partitions'][number]): NewRecord {
+  const keyRange = encodeMessage([
+    [0, from],
+    [1, to],
+  ]);
+  const payload = encodeMessage([
+    [2, LAST_EPOCH],
+    [3, keyRange],
+    // Restate changes its routing only for a record with a newer version and a replica set. It ignores the
+    // set itself, which is older than that of the register.
+    [4, LAST_VERSION],
+    [5, encodeMessage([[1, 1]])],
+  ]);
+  return { partitionKey: from, body: encodeBody(COMMAND.announceLeader, CODEC.bilrost, payload) };
+}
+
 function encodeCommand(partitionKey: bigint, command: number, payload: Value): NewRecord {
+  // The header names the codec, so the payload does not repeat it.
+  const bytes = encodeFlexbuffers(payload).subarray(1);
+  return { partitionKey, body: encodeBody(command, CODEC.flexbuffers, bytes) };
+}
+
+function encodeBody(command: number, codec: number, payload: Uint8Array): Buffer {
   const header = encodeMessage([
     [2, { fixed32: command }],
-    [3, { fixed32: CODEC.flexbuffers }],
+    [3, { fixed32: codec }],
   ]);
-  // The header names the codec, so the payload does not repeat it.
-  const body = [
-    Uint8Array.of(CODEC.headerAndCommand),
-    lengthPrefixed(header),
-    encodeFlexbuffers(payload).subarray(1),
-  ];
-  return { partitionKey, body: Buffer.concat(body) };
+  return Buffer.concat([Uint8Array.of(CODEC.headerAndCommand), lengthPrefixed(header), payload]);
 }

@@ -19,6 +19,7 @@ export const CODEC = { flexbuffers: 2, bilrost: 6, headerAndCommand: 7 } as cons
 
 /** The numbers of commands in a header. */
 export const COMMAND = {
+  announceLeader: 1,
   terminate: 5,
   invoke: 8,
   truncateOutbox: 9,

@@ -4,6 +4,7 @@ import { sumBy } from '../../../../core/compare.ts';
 import { placeOnNewNodes } from '../../../../core/restate/newCluster.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { ClusterNode } from '../../../../core/restate/values.ts';
+import { encodeNoLeader } from '../../../../engines/restate/format/commands.ts';
 import type { RestateContext } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { refillLoglet } from '../../../../engines/restate/restore/records.ts';
@@ -81,8 +82,15 @@ export function layOut({ plan, old }: Loading, members: Members): Layout {
 
 const LOGS_AT_A_TIME = 4;
 
-/** Stores each log's records, followed by its fillers, in a loglet that no chain names yet. */
-export async function storeRecords(loading: Loading, members: Members): Promise<void> {
+/**
+ * Stores each log's records, followed by its fillers, in a loglet that no chain names yet. Set `isLeaderless`
+ * only for a temporary node: it adds a record after which the partition can never have a leader.
+ */
+export async function storeRecords(
+  loading: Loading,
+  members: Members,
+  { isLeaderless = false } = {},
+): Promise<void> {
   const { plan, source, old, deps, clock } = loading;
   const { loglets } = layOut(loading, members).placement;
   const partitions = old.table?.partitions ?? [];
@@ -98,6 +106,7 @@ export async function storeRecords(loading: Loading, members: Members): Promise<
       const batches = fillers
         ? listFillersAndProbes(BigInt(createdAt), sender, partitions, fillers.count)
         : [];
+      if (isLeaderless) batches.push([encodeNoLeader(sender)]);
       await refillLoglet(
         { access: deps.cluster.records, clock },
         {

@@ -1,4 +1,5 @@
 import type { Servers } from '../../../../cli/app.ts';
+import { smallest } from '../../../../core/compare.ts';
 import type { ReplicaStatus } from '../../../../core/restate/evidence.ts';
 import { SCHEMA } from '../../../../core/restate/values.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
@@ -58,7 +59,7 @@ export function preparePastNode(
     const fingerprint = await provisionEmpty(loading, { address, old, plannedAt });
     await publishSnapshots(staging, { name, fingerprint });
     const members = await awaitMembers(loading, [address]);
-    await storeRecords(loading, members);
+    await storeRecords(loading, members, { isLeaderless: true });
     await writeChains(loading, layOut(loading, members), 'test restore');
     await writePartitions(loading, layOut(loading, members));
 
@@ -68,17 +69,23 @@ export function preparePastNode(
       async () => (await cluster.replicas()) ?? [],
       (found) => findProblems(logs, found).length === 0 || found.some(({ broken }) => broken !== undefined),
     );
-    const applied = new Map(replicas.map(({ partitionId, appliedLsn }) => [String(partitionId), appliedLsn]));
+    const applied = new Map(
+      logs.map(({ logId, end }) => {
+        const replica = replicas.find(({ partitionId }) => partitionId === Number(logId));
+        return [logId, smallest(replica?.appliedLsn ?? 0n, end - 1n)];
+      }),
+    );
     return { adminUrl, cluster, source, applied, problems: findProblems(logs, replicas) };
   };
 }
 
+/** The record at `end` is the one that removes production's leader, and queries fail until it is applied. */
 function findProblems(logs: Selection['logs'], replicas: readonly ReplicaStatus[]): string[] {
   return logs.flatMap(({ logId, end }) => {
     const { appliedLsn, broken = 'it made no further progress' } =
       replicas.find(({ partitionId }) => partitionId === Number(logId)) ?? {};
-    return appliedLsn !== undefined && appliedLsn >= end - 1n
+    return appliedLsn !== undefined && appliedLsn >= end
       ? []
-      : [`Partition ${logId} applied its log up to ${appliedLsn ?? 0n} instead of ${end - 1n}: ${broken}.`];
+      : [`Partition ${logId} applied its log up to ${appliedLsn ?? 0n} instead of ${end}: ${broken}.`];
   });
 }
