@@ -1,6 +1,6 @@
 import { sumBy } from '../compare.ts';
 import { type Mention, Mentions, NumberSet } from './mentions.ts';
-import type { RecordContent } from './records.ts';
+import type { RecordFacts } from './records.ts';
 
 /**
  * The bounds that a base guarantees for one log. If a record in any log is before that log's `settled`, then
@@ -89,7 +89,7 @@ export class MessageLedger {
   add(
     logId: number,
     { lsn, createdAt }: { readonly lsn: bigint; readonly createdAt: number },
-    content: RecordContent | undefined,
+    content: RecordFacts | undefined,
   ): void {
     const own = this.#outboxes.get(logId);
     if (own === undefined) return;

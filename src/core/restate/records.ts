@@ -27,8 +27,8 @@ export interface NamedInvocation {
   readonly idempotencyKey?: string;
 }
 
-/** The parts of a record that a recovery needs. */
-export interface RecordContent {
+/** The parts of a record that decide whether a cut is consistent, and which deployments it has. */
+export interface RecordFacts {
   /** Present if another partition, or the same one, sent the record through its outbox. */
   readonly message?: { readonly sender: number; readonly sequenceNumber: bigint };
   /** The partition has sent all of its messages up to this sequence number. */
@@ -37,10 +37,14 @@ export interface RecordContent {
   readonly register?: { readonly key: string; readonly value: RegisterValue };
   /** From here on, the invocation can continue only on this deployment. */
   readonly pin?: { readonly invocation: string; readonly deployment: string };
-  /** The record submits the first of its invocations. */
-  readonly isCall?: true;
   /** The id of an invocation whose handler has ended. */
   readonly ended?: string;
+}
+
+/** The parts of a record that a recovery needs. */
+export interface RecordContent extends RecordFacts {
+  /** The record submits the first of its invocations. */
+  readonly isCall?: true;
   /** The invocation that the record starts or advances comes first, then the others that it mentions. */
   readonly invocations: readonly NamedInvocation[];
 }

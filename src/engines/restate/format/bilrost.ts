@@ -52,6 +52,60 @@ function encodeValue(value: Field[1]): [wire: number, bytes: Uint8Array] {
   return [WIRE.fixed32, bytes];
 }
 
+/** The lowest number that takes nine bytes, as every current time in nanoseconds does. */
+const LONGEST_FROM = 0x0102_0408_1020_4080n;
+
+export function measureVarint(value: bigint | number): number {
+  if (typeof value === 'bigint') return value >= LONGEST_FROM ? MAX_VARINT_BYTES : encodeVarint(value).length;
+  return value < 128 ? 1 : 1 + measureVarint(Math.floor(value / 128) - 1);
+}
+
+/** Fills a buffer from its front. The capacity must be large enough for everything that is written. */
+export class ByteWriter {
+  readonly #bytes: Buffer;
+  #offset = 0;
+
+  constructor(capacity: number) {
+    this.#bytes = Buffer.allocUnsafe(capacity);
+  }
+
+  get written(): Buffer {
+    return this.#bytes.subarray(0, this.#offset);
+  }
+
+  varint(value: bigint): void {
+    if (value < LONGEST_FROM) {
+      this.#append(encodeVarint(value));
+      return;
+    }
+    // Bigint arithmetic is slow, so the number is split only three times, and not once for each byte.
+    const digits = value - LONGEST_FROM;
+    this.#fourDigits(Number(digits & 0xfff_ffffn));
+    this.#fourDigits(Number((digits >> 28n) & 0xfff_ffffn));
+    this.#bytes[this.#offset++] = Number(digits >> 56n);
+  }
+
+  smallVarint(value: number): void {
+    let rest = value;
+    for (; rest >= 128; rest = Math.floor(rest / 128) - 1) this.#bytes[this.#offset++] = (rest % 128) | 128;
+    this.#bytes[this.#offset++] = rest;
+  }
+
+  lengthPrefixed(bytes: Uint8Array): void {
+    this.smallVarint(bytes.length);
+    this.#append(bytes);
+  }
+
+  #fourDigits(bits: number): void {
+    for (let shift = 0; shift < 28; shift += 7) this.#bytes[this.#offset++] = (bits >> shift) | 128;
+  }
+
+  #append(bytes: Uint8Array): void {
+    this.#bytes.set(bytes, this.#offset);
+    this.#offset += bytes.length;
+  }
+}
+
 /** Reads from the front of a buffer. Throws `RangeError` if the buffer ends too early. */
 export class ByteReader {
   readonly #bytes: Buffer;

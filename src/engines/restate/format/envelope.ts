@@ -1,8 +1,9 @@
 import { isInvocationId } from '../../../core/restate/invocationId.ts';
-import type { NamedInvocation, RecordContent } from '../../../core/restate/records.ts';
+import type { NamedInvocation, RecordContent, RecordFacts } from '../../../core/restate/records.ts';
 import { RULES, SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message } from './bilrost.ts';
-import { decodeValue, recordIn } from './flexbuffers.ts';
+import { LazyValue } from './flexbufferReader.ts';
+import { recordIn, unframeFlexbuffer } from './flexbuffers.ts';
 import {
   COMPRESSED_BILROST,
   toCompressedSchemaRegister,
@@ -32,74 +33,116 @@ export const COMMAND = {
 
 /** Returns `undefined` for a record that is damaged or in an unknown format. */
 export function decodeRecord(body: Uint8Array): RecordContent | undefined {
+  return readEnvelope(body, ({ facts, isCall, readCommand }) => ({
+    ...facts,
+    ...(isCall() && { isCall: true }),
+    invocations: findInvocations(readCommand()),
+  }));
+}
+
+/** Like `decodeRecord`, but many times faster, because it reads only the fields that decide a cut. */
+export function decodeFacts(body: Uint8Array): RecordFacts | undefined {
+  return readEnvelope(body, ({ facts }) => facts);
+}
+
+interface Envelope {
+  readonly facts: RecordFacts;
+  readonly isCall: () => boolean;
+  readonly readCommand: () => Value | undefined;
+}
+
+function readEnvelope<T>(body: Uint8Array, read: (envelope: Envelope) => T): T | undefined {
   try {
-    if (body[0] === CODEC.flexbuffers) return decodeFlexbufferEnvelope(body);
-    return body[0] === CODEC.headerAndCommand ? decodeHeaderEnvelope(body) : undefined;
+    if (body[0] === CODEC.flexbuffers) return read(openFlexbufferEnvelope(body));
+    return body[0] === CODEC.headerAndCommand ? read(openHeaderEnvelope(body)) : undefined;
   } catch (error) {
     if (error instanceof RangeError) return undefined;
     throw error;
   }
 }
 
-function decodeFlexbufferEnvelope(body: Uint8Array): RecordContent | undefined {
-  const decoded = decodeValue(body);
-  const envelope = decoded.ok ? decoded.value : undefined;
-  const command = valueAt(envelope, 'command');
-  if (command === undefined) return undefined;
-  const dedup = valueAt(envelope, 'header', 'dest', 'Processor', 'dedup');
-  const sender = valueAt(dedup, 'producer_id', 'Partition');
-  const sequenceNumber = valueAt(dedup, 'sequence_number', 'Sn');
-  const sentUpTo = valueAt(command, 'TruncateOutbox');
-  const { UpsertSchema: schema, UpsertRuleBook: rules, InvokerEffect: effect } = recordIn(command);
+function openFlexbufferEnvelope(body: Uint8Array): Envelope {
+  const envelope = LazyValue.of(unframeFlexbuffer(body, 1));
+  const command = envelope.get('command');
+  if (command === undefined) throw new RangeError('the record has no command');
+  const dedup = envelope.get('header')?.get('dest')?.get('Processor')?.get('dedup');
+  const sender = dedup?.get('producer_id')?.get('Partition')?.read();
+  const sequenceNumber = dedup?.get('sequence_number')?.get('Sn')?.read();
   const isMessage = typeof sender === 'bigint' && typeof sequenceNumber === 'bigint';
+  const facts = decodeNamedCommand(command);
   return {
-    ...(isMessage && { message: { sender: Number(sender), sequenceNumber } }),
-    ...(typeof sentUpTo === 'bigint' && { sentUpTo }),
-    ...(schema !== undefined && { register: { key: SCHEMA, value: toSchemaRegister(schema) } }),
-    ...(rules !== undefined && decodeRules(valueAt(rules, 'command'))),
-    ...decodeEffect(effect),
-    ...(['Invoke', 'ProxyThrough'].some((name) => name in recordIn(command)) && { isCall: true }),
-    invocations: findInvocations(Object.values(recordIn(command))[0]),
+    facts: isMessage ? { message: { sender: Number(sender), sequenceNumber }, ...facts } : facts,
+    isCall: () => (command.get('Invoke') ?? command.get('ProxyThrough')) !== undefined,
+    readCommand: () => Object.values(recordIn(command.read()))[0],
   };
+}
+
+function decodeNamedCommand(command: LazyValue): RecordFacts {
+  const effect = command.get('InvokerEffect');
+  if (effect !== undefined) return decodeEffect(effect);
+  const sentUpTo = command.get('TruncateOutbox')?.read();
+  if (typeof sentUpTo === 'bigint') return { sentUpTo };
+  const schema = command.get('UpsertSchema');
+  if (schema !== undefined) return { register: { key: SCHEMA, value: toSchemaRegister(schema.read()) } };
+  const rules = command.get('UpsertRuleBook');
+  return rules === undefined ? {} : decodeRules(rules.get('command')?.read());
 }
 
 /** The variant of a header's deduplication field that marks a message from a partition. */
 const FROM_PARTITION = 2;
 
-function decodeHeaderEnvelope(body: Uint8Array): RecordContent {
+function openHeaderEnvelope(body: Uint8Array): Envelope {
   const reader = new ByteReader(body.subarray(1));
   const header = new Message(reader.lengthPrefixed());
   const payload = reader.take(reader.remaining);
   const [dedup, command, codec] = [header.message(1), Number(header.number(2)), Number(header.number(3))];
   const from = dedup.has(FROM_PARTITION) ? dedup.message(FROM_PARTITION) : undefined;
-  const decoded =
-    codec === CODEC.flexbuffers ? decodeValue(Buffer.concat([Uint8Array.of(codec), payload])) : undefined;
-  const value = decoded?.ok === true ? decoded.value : undefined;
-  const decodeSchema = () =>
-    codec === COMPRESSED_BILROST ? toCompressedSchemaRegister(payload) : toSchemaRegister(value);
-  const isTruncation = command === COMMAND.truncateOutbox && codec === CODEC.bilrost;
+  const message = from && { sender: Number(from.number(0)), sequenceNumber: from.number(1) };
+  const facts = decodeNumberedCommand(command, codec, payload);
   return {
-    ...(from && { message: { sender: Number(from.number(0)), sequenceNumber: from.number(1) } }),
-    ...(isTruncation && { sentUpTo: new Message(payload).number(1) }),
-    ...(command === COMMAND.upsertSchema && { register: { key: SCHEMA, value: decodeSchema() } }),
-    ...(command === COMMAND.upsertRules && decodeRules(codec === CODEC.bilrost ? payload : undefined)),
-    ...(command === COMMAND.invokerEffect && decodeEffect(value)),
-    ...((command === COMMAND.invoke || command === COMMAND.proxyThrough) && { isCall: true }),
-    invocations: findInvocations(value),
+    facts: message ? { message, ...facts } : facts,
+    isCall: () => command === COMMAND.invoke || command === COMMAND.proxyThrough,
+    readCommand: () => openPayload(codec, payload)?.read(),
   };
 }
 
-function decodeRules(command: Value | undefined): Pick<RecordContent, 'register'> {
+function openPayload(codec: number, payload: Uint8Array): LazyValue | undefined {
+  return codec === CODEC.flexbuffers ? LazyValue.of(unframeFlexbuffer(payload, 0)) : undefined;
+}
+
+function decodeNumberedCommand(command: number, codec: number, payload: Uint8Array): RecordFacts {
+  switch (command) {
+    case COMMAND.invokerEffect:
+      return decodeEffect(openPayload(codec, payload));
+    case COMMAND.truncateOutbox:
+      return codec === CODEC.bilrost ? { sentUpTo: new Message(payload).number(1) } : {};
+    case COMMAND.upsertRules:
+      return decodeRules(codec === CODEC.bilrost ? payload : undefined);
+    case COMMAND.upsertSchema: {
+      const value =
+        codec === COMPRESSED_BILROST
+          ? toCompressedSchemaRegister(payload)
+          : toSchemaRegister(openPayload(codec, payload)?.read());
+      return { register: { key: SCHEMA, value } };
+    }
+    default:
+      return {};
+  }
+}
+
+function decodeRules(command: Value | undefined): RecordFacts {
   if (!(command instanceof Uint8Array)) throw new RangeError('the rules are in an unknown format');
   return { register: { key: RULES, value: toRulesRegister(command) } };
 }
 
-function decodeEffect(effect: Value | undefined): Pick<RecordContent, 'pin' | 'ended'> {
-  const { invocation_id: invocation, kind } = recordIn(effect);
+function decodeEffect(effect: LazyValue | undefined): RecordFacts {
+  const kind = effect?.get('kind');
+  const deployment = kind?.get('PinnedDeployment')?.get('deployment_id')?.read();
+  const hasEnded = kind?.isMap ? kind.get('Failed') !== undefined : kind?.read() === 'End';
+  if (typeof deployment !== 'string' && !hasEnded) return {};
+  const invocation = effect?.get('invocation_id')?.read();
   if (typeof invocation !== 'string') return {};
-  const deployment = valueAt(kind, 'PinnedDeployment', 'deployment_id');
-  if (typeof deployment === 'string') return { pin: { invocation, deployment } };
-  return kind === 'End' || valueAt(kind, 'Failed') !== undefined ? { ended: invocation } : {};
+  return typeof deployment === 'string' ? { pin: { invocation, deployment } } : { ended: invocation };
 }
 
 /** Searches the whole command, so that each of the many kinds of command does not need its own reader. */
@@ -130,8 +173,4 @@ function decodeTarget(target: Value | undefined): Omit<NamedInvocation, 'id'> {
   const { name, key, handler } = recordIn(Object.values(recordIn(target))[0]);
   if (typeof name !== 'string' || typeof handler !== 'string') return {};
   return { service: name, ...(typeof key === 'string' && { key }), handler };
-}
-
-function valueAt(value: Value | undefined, ...path: readonly string[]): Value | undefined {
-  return path.reduce((parent, key) => recordIn(parent)[key], value);
 }

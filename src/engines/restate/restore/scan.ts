@@ -5,7 +5,7 @@ import { MessageLedger } from '../../../core/restate/messageLedger.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
 import { withProgress } from '../../../system/progress.ts';
-import { decodeRecord } from '../format/envelope.ts';
+import { decodeFacts } from '../format/envelope.ts';
 import { type InForce, type Pin, ServiceLedger } from './serviceLedger.ts';
 import { listRegisters, type Progress, readRecords, type Source, toDamage } from './source.ts';
 
@@ -138,7 +138,7 @@ export class Scan {
     const end = largest(log.end, smallest(this.#archivedTo(log), pin.lsn + LOOK_AHEAD));
     for await (const records of readRecords(this.#source, log, end, pin.lsn))
       for (const { lsn, body } of records) {
-        const { key, value } = decodeRecord(body)?.register ?? {};
+        const { key, value } = decodeFacts(body)?.register ?? {};
         if (key === SCHEMA && value !== undefined) return this.#services.explain(pin, { lsn, value });
       }
     throw new DrError('E_BAD_DATA', {
@@ -172,7 +172,7 @@ export class Scan {
             else this.#ends.set(logId, record.lsn);
           }
           if (this.#ends.has(logId) && reach !== 'archive') return;
-          const content = decodeRecord(record.body);
+          const content = decodeFacts(record.body);
           this.#messages.add(logId, { lsn: record.lsn, createdAt }, content);
           this.#services.add({ logId, lsn: record.lsn, createdAt }, content);
           next = record.lsn + 1n;
@@ -200,7 +200,7 @@ export class Scan {
     try {
       for await (const records of archive.read(logId, span))
         for (const one of records)
-          this.#messages.add(logId, { lsn: one.lsn, createdAt: toMilliseconds(one) }, decodeRecord(one.body));
+          this.#messages.add(logId, { lsn: one.lsn, createdAt: toMilliseconds(one) }, decodeFacts(one.body));
     } catch (error) {
       toDamage(error);
     }

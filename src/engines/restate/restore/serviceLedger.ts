@@ -1,5 +1,5 @@
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import type { RecordContent } from '../../../core/restate/records.ts';
+import type { RecordFacts } from '../../../core/restate/records.ts';
 import type { RecordRef, Services } from '../../../core/restate/services.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { listDeployments, listRulePatterns } from '../format/services.ts';
@@ -48,7 +48,7 @@ export class ServiceLedger {
     this.#base = base;
   }
 
-  add(record: RecordRef & { readonly createdAt: number }, content: RecordContent | undefined): void {
+  add(record: RecordRef & { readonly createdAt: number }, content: RecordFacts | undefined): void {
     const { logId, lsn, createdAt } = record;
     const { register, pin, ended } = content ?? {};
     if (register !== undefined) this.#changes.push(this.#remember({ logId, lsn }, register));
@@ -119,7 +119,7 @@ export class ServiceLedger {
     );
   }
 
-  #remember(at: RecordRef, { key, value }: NonNullable<RecordContent['register']>): Change {
+  #remember(at: RecordRef, { key, value }: NonNullable<RecordFacts['register']>): Change {
     this.#values.set(`${key} ${value.version}`, value);
     return { ...at, key, version: value.version };
   }

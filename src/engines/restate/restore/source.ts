@@ -13,7 +13,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { readCopiedRecords } from '../backup/pointRecords.ts';
-import { decodeRecord } from '../format/envelope.ts';
+import { decodeFacts } from '../format/envelope.ts';
 
 /** The data from which a cluster is restored: a base, and the history of the archive that continues it. */
 export interface Source {
@@ -134,7 +134,7 @@ export async function readRegistersAt(source: Source, records: readonly RecordRe
   for (const { logId, lsn } of records) {
     const log = base.logs.find((one) => one.logId === logId);
     const record = log && (await readRecord(source, log, lsn));
-    const register = record && decodeRecord(record.body)?.register;
+    const register = record && decodeFacts(record.body)?.register;
     if (register === undefined)
       throw new DrError('E_BAD_DATA', {
         message:

@@ -13,13 +13,12 @@ import {
   encodeNodes,
   encodePartitionTable,
 } from '../../../../src/engines/restate/format/encode.ts';
+import { readFlexbuffer, withNumber } from '../../../../src/engines/restate/format/flexbufferReader.ts';
 import {
   decodeValue,
   encodeValue,
   formatReplication,
   parseReplication,
-  readFlexbuffer,
-  withNumber,
   withVersion,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { segment } from '../../../support/restate/evidence.ts';

@@ -7,12 +7,14 @@ import {
   ByteReader,
   encodeMessage,
   encodeVarint,
+  lengthPrefixed,
   Message,
 } from '../../../../src/engines/restate/format/bilrost.ts';
 import { encodeFiller } from '../../../../src/engines/restate/format/commands.ts';
-import { decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
-import { readFlexbuffer } from '../../../../src/engines/restate/format/flexbuffers.ts';
+import { decodeFacts, decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
+import { LazyValue, readFlexbuffer } from '../../../../src/engines/restate/format/flexbufferReader.ts';
 import { writeFlexbuffer } from '../../../../src/engines/restate/format/flexbufferWriter.ts';
+import { encodeStoredRecords } from '../../../../src/engines/restate/format/storedRecords.ts';
 
 const u64 = fc.bigInt(0n, (1n << 64n) - 1n);
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
@@ -34,6 +36,29 @@ describe('bilrost', () => {
 
   test('encodes the key of a record as Restate does', () => {
     expect(hex(encodeMessage([[1, 2738935995649813835n]]))).toBe('04cbd9f2d8ebf7a88025');
+  });
+
+  test('the records of a store request are encoded as by the general encoder', () => {
+    const near = (edge: number) => fc.integer({ min: edge - 20, max: edge + 2 });
+    const bytes = fc.oneof(
+      fc.uint8Array(),
+      fc.oneof(near(128), near(16_512)).map((size) => Buffer.alloc(size, 7)),
+    );
+    const createdAt = fc.oneof(u64, fc.bigInt(0x0102_0408_1020_407en, 0x0102_0408_1020_4082n));
+    fc.assert(
+      fc.property(fc.array(fc.record({ createdAt, keys: bytes, body: bytes })), (records) => {
+        const expected = records.map((one) =>
+          lengthPrefixed(
+            encodeMessage([
+              [1, one.createdAt],
+              [2, one.keys],
+              [3, one.body],
+            ]),
+          ),
+        );
+        return Buffer.concat(expected).equals(encodeStoredRecords(records));
+      }),
+    );
   });
 
   test('rejects a truncated message', () => {
@@ -62,6 +87,19 @@ test('FlexBuffers values survive a round trip', () => {
   fc.assert(
     fc.property(value, (one) => {
       expect(readFlexbuffer(new Uint8Array(writeFlexbuffer(one as Value)))).toEqual(one);
+    }),
+  );
+});
+
+test('a lazy value finds exactly the members that a decoded one has, even if one key begins another', () => {
+  const key = fc.stringMatching(/^[ab]{1,3}$/);
+  const leaf = fc.oneof(u64, fc.constant('x'.repeat(70_000)));
+  const map = fc.dictionary(key, fc.oneof(leaf, fc.dictionary(key, leaf)));
+  fc.assert(
+    fc.property(map, key, key, (value, outer, inner) => {
+      const member = LazyValue.of(writeFlexbuffer(value)).get(outer);
+      expect(member?.read()).toEqual(value[outer]);
+      expect(member?.get(inner)?.read()).toEqual(value[outer]?.[inner]);
     }),
   );
 });
@@ -100,6 +138,7 @@ describe.each(Object.entries(RECORDED))('a record of Restate %s', (_, { call, tr
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (position, byte) => {
         expect(() => decodeRecord(bytes.with(position, byte))).not.toThrow();
+        expect(() => decodeFacts(bytes.with(position, byte))).not.toThrow();
         expect(() => decodeRecord(bytes.subarray(0, position))).not.toThrow();
       }),
     );

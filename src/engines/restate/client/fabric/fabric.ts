@@ -7,7 +7,9 @@ import { systemClock } from '../../../../system/machine.ts';
 import { retry } from '../../../../system/retry.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../../cluster.ts';
 import { encodeMessage, type Field, lengthPrefixed, Message } from '../../format/bilrost.ts';
-import { encodeFlexbuffers, readFlexbuffer, recordIn } from '../../format/flexbuffers.ts';
+import { readFlexbuffer } from '../../format/flexbufferReader.ts';
+import { encodeFlexbuffers, recordIn } from '../../format/flexbuffers.ts';
+import { encodeStoredRecords } from '../../format/storedRecords.ts';
 import type { RestateClient } from '../client.ts';
 import { type FabricCall, FabricConnection } from './connection.ts';
 
@@ -100,20 +102,11 @@ export class Fabric implements RecordAccess {
   async storeArchived(
     ...[address, loglet, { firstOffset, records }]: Parameters<RecordAccess['storeArchived']>
   ): Promise<void> {
-    const encoded = records.map((record) =>
-      lengthPrefixed(
-        encodeMessage([
-          [1, record.createdAt],
-          [2, record.keys],
-          [3, record.body],
-        ]),
-      ),
-    );
     const payload = encodeMessage([
       [1, requestHeader(loglet.logletId, firstOffset)],
       [4, firstOffset],
       [5, encodeSequencer(loglet)],
-      [7, encodeMessage([[0, Buffer.concat(encoded)]])],
+      [7, encodeMessage([[0, encodeStoredRecords(records)]])],
     ]);
     const call = {
       service: SERVICE.logServerData,
