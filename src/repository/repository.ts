@@ -72,6 +72,12 @@ export interface Repository {
    */
   putInParts?(key: string, parts: readonly ObjectPart[]): Promise<void>;
 
+  /**
+   * Finds the stored object that begins with this object's bytes, so that the store can copy them itself.
+   * Nothing is verified, and the object may not exist. Encrypted repositories have no such object.
+   */
+  locate?(key: string): Promise<ObjectLocation | undefined>;
+
   close(): Promise<void>;
 }
 
@@ -100,6 +106,18 @@ export const LOCK_LEAD_MS: number = 2 * 3_600_000;
 export interface ObjectPart {
   readonly digest: string;
   read(): Promise<Uint8Array>;
+  /**
+   * The part is the first `bytes` of this object. A store that can copy it, and that reports `digest` for the
+   * copy, calls `onCopied` instead of `read`.
+   */
+  readonly original?: (ObjectLocation & { readonly bytes: number; onCopied(): void }) | undefined;
+}
+
+export interface ObjectLocation {
+  /** Equal for buckets that are on the same service. */
+  readonly service: string;
+  readonly bucket: string;
+  readonly name: string;
 }
 
 /** An object that is stored among the evidence but was rejected as evidence. */

@@ -37,6 +37,11 @@ export interface Part {
   readonly digest: string;
 }
 
+export interface CopiedPart {
+  readonly index: number;
+  readonly original: NonNullable<ObjectPart['original']>;
+}
+
 export interface StagedPart {
   readonly digest: string;
   /** The service's receipt, if it gives one. */
@@ -60,6 +65,9 @@ export interface BucketClient extends Service {
   /** Returns the id of a new upload, if the service assigns it. Such a service also has `abortUpload`. */
   beginUpload?(name: string, attempt: Attempt): Promise<string | undefined>;
   stagePart(upload: Upload, part: Part, attempt: Attempt): Promise<StagedPart['tag']>;
+  /** Stages a part without transferring it. Returns `undefined` if the service does not report its digest. */
+  copyPart?(upload: Upload, part: CopiedPart, attempt: Attempt): Promise<StagedPart | undefined>;
+  canCopy?(original: CopiedPart['original']): boolean;
   /** Replaces the object with the staged parts, in one step. */
   joinParts(upload: Upload, parts: readonly StagedPart[], attempt: Attempt): Promise<void>;
   abortUpload?(upload: Upload, attempt: Attempt): Promise<void>;
@@ -81,6 +89,8 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   protected readonly client: Client;
   protected readonly prefix: string;
   protected readonly requests: Requester;
+  /** Cleared when the store has failed to copy an intact part, for example for lack of a permission. */
+  #triesCopying = true;
 
   constructor(client: Client, { url, prefix }: BucketAddress, options: BucketOptions) {
     this.url = url;
@@ -128,10 +138,9 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
     const upload = { name: prefix + key, id, temporary: prefix + temporary };
     const abort = client.abortUpload?.bind(client, upload);
     try {
-      const staged = await TaskPool.each([...parts.entries()], PARTS_AT_A_TIME, async ([index, one]) => {
-        const part = { index, digest: one.digest, bytes: toBuffer(await one.read()) };
-        return { digest: one.digest, tag: await write((attempt) => client.stagePart(upload, part, attempt)) };
-      });
+      const staged = await TaskPool.each([...parts.entries()], PARTS_AT_A_TIME, ([index, part]) =>
+        this.#stagePart(key, upload, index, part),
+      );
       await write((attempt) => client.joinParts(upload, staged, attempt));
     } catch (error) {
       // An upload that is neither completed nor aborted keeps its parts, and the store bills for them.
@@ -143,6 +152,25 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
           for await (const leftOver of this.list(temporary)) await this.delete(leftOver);
         });
     }
+  }
+
+  /** Lets the store copy the part if it can. Unless the copy has the right digest, an upload replaces it. */
+  async #stagePart(key: string, upload: Upload, index: number, part: ObjectPart): Promise<StagedPart> {
+    const { client, requests } = this;
+    const { digest, original } = part;
+    const isCopyable = original !== undefined && this.#triesCopying && client.canCopy?.(original) === true;
+    if (isCopyable) {
+      const copy = async (attempt: Attempt) => await client.copyPart?.(upload, { index, original }, attempt);
+      const copied = await ignorePortError(() => requests.write(`put ${key}`, copy));
+      if (copied?.digest === digest) {
+        original.onCopied();
+        return copied;
+      }
+    }
+    const read = { index, digest, bytes: toBuffer(await part.read()) };
+    if (isCopyable) this.#triesCopying = false;
+    const tag = await requests.write(`put ${key}`, (attempt) => client.stagePart(upload, read, attempt));
+    return { digest, tag };
   }
 
   async *list(prefix: string): AsyncIterable<string> {

@@ -1,5 +1,5 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
-import type { Locks, Repository, RepositoryGuarantees } from '../repository.ts';
+import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { AgeKeys } from './age.ts';
 
 /** The header of every file in the age format. None of our unencrypted objects begins with it. */
@@ -76,6 +76,10 @@ export class EncryptedRepository implements Repository {
 
   async storedAt(key: string): Promise<number | undefined> {
     return await this.#inner.storedAt?.(key);
+  }
+
+  async locate(key: string): Promise<ObjectLocation | undefined> {
+    return this.#age === undefined ? await this.#inner.locate?.(key) : undefined;
   }
 
   close(): Promise<void> {

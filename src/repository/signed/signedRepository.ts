@@ -6,6 +6,7 @@ import {
   type Locks,
   listed,
   lists,
+  type ObjectLocation,
   type PassedOver,
   type Repository,
   type RepositoryGuarantees,
@@ -140,6 +141,11 @@ export class SignedRepository implements Repository {
 
   storedAt(key: string): Promise<number | undefined> {
     return this.#firstAt(key, async ({ name }) => await this.#inner.storedAt?.(name));
+  }
+
+  locate(key: string): Promise<ObjectLocation | undefined> {
+    if (this.#inner.locate === undefined) return Promise.resolve(undefined);
+    return this.#firstAt(key, async ({ name }) => await this.#inner.locate?.(name));
   }
 
   /** Lists every object under a prefix by its stored name. `held` is set if the object is trusted. */

@@ -1,8 +1,13 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { DrError, ignorePortError, NoChange } from '../../../core/errors.ts';
 import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
-import { listed, type Repository } from '../../../repository/repository.ts';
-import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import { listed, type ObjectPart, type Repository } from '../../../repository/repository.ts';
+import {
+  type BaseFile,
+  type BaseLog,
+  type BaseSnapshot,
+  CHUNK_BYTES,
+} from '../../../repository/restate/bases/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
@@ -46,9 +51,9 @@ export class SnapshotDamage extends DrError {
 }
 
 /**
- * Copies the data files, and verifies every chunk on the way. Restate does not see the files until
- * `publishSnapshots` has run. If a chunk is missing or damaged, this deletes the copies and throws
- * `SnapshotDamage`.
+ * Copies the data files, inside the store if it can, and compares the SHA-256 of every copied chunk with the
+ * base. Restate does not see the files until `publishSnapshots` has run. If a chunk is missing or damaged,
+ * this deletes the copies and throws `SnapshotDamage`.
  */
 export async function stageSnapshots(
   { source, destination, runId }: Staging,
@@ -85,17 +90,25 @@ export async function stageSnapshots(
 async function copyFile(
   copying: Omit<Staging, 'runId'> & { readonly advance: (bytes: number) => void },
   key: string,
-  { chunks }: BaseFile,
+  file: BaseFile,
 ): Promise<void> {
   const { source, destination, advance } = copying;
-  const parts = chunks.map((digest) => ({
-    digest,
-    read: async (): Promise<Uint8Array> => {
-      const bytes = await source.bases.readChunk(digest);
-      advance(bytes.length);
-      return bytes;
-    },
-  }));
+  const { bases } = source;
+  const parts: ObjectPart[] = [];
+  for (const [index, digest] of file.chunks.entries()) {
+    const location = await bases.repository.locate?.(bases.chunkKey(digest));
+    const bytes = Math.min(CHUNK_BYTES, file.bytes - index * CHUNK_BYTES);
+    const read = async (): Promise<Uint8Array> => {
+      const chunk = await bases.readChunk(digest);
+      advance(chunk.length);
+      return chunk;
+    };
+    parts.push({
+      digest,
+      read,
+      original: location && { ...location, bytes, onCopied: () => advance(bytes) },
+    });
+  }
   if (parts.length > 1 && destination.putInParts !== undefined)
     return await destination.putInParts(key, parts);
   await destination.put(key, Buffer.concat(await TaskPool.each(parts, 2, ({ read }) => read())));

@@ -7,17 +7,19 @@ import {
   HeadObjectCommand,
   type HeadObjectCommandOutput,
   ListObjectsV2Command,
+  ListPartsCommand,
   PutObjectCommand,
   type PutObjectCommandInput,
   type S3Client,
   UploadPartCommand,
+  UploadPartCopyCommand,
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
 import { errorCodes } from '../../../system/network.ts';
 import type { ByteRange } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
-import type { BucketClient, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
+import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
 import type { Attempt } from '../progress.ts';
 import { createS3Client, during, type S3ClientOptions } from './client.ts';
 import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
@@ -27,6 +29,8 @@ export interface S3Options extends Protection, S3ClientOptions {}
 /** The number of retries of a conditional write if the server reports that another one is in progress. */
 const CONFLICTS = 5;
 const MEASURABLE_SKEW_MS = 60_000;
+/** S3 copies a range only from an object that is larger than this. */
+const COPIED_ABOVE_BYTES = 5 * 1024 * 1024;
 
 /** The requests to one bucket of any S3-compatible store. */
 export class S3Bucket implements BucketClient {
@@ -36,11 +40,13 @@ export class S3Bucket implements BucketClient {
    */
   readonly retries = { everyMs: 75, throttledForMs: 0, throttledEveryMs: 250 } as const;
   readonly name: string;
+  readonly service: string;
   readonly sdk: S3Client;
   readonly #encryption: Partial<PutObjectCommandInput>;
 
   constructor({ bucket, url }: { readonly bucket: string; readonly url: string }, options: S3Options) {
     this.name = bucket;
+    this.service = `s3 ${options.endpoint?.replace(/\/$/, '') ?? ''}`;
     this.sdk = createS3Client(url, options);
     this.#encryption = encryptionHeaders(options.encryption);
   }
@@ -125,6 +131,36 @@ export class S3Bucket implements BucketClient {
     const part = { ...this.#upload(upload), PartNumber: index + 1 };
     const command = new UploadPartCommand({ ...part, Body: bytes, ...checksum(digest) });
     return (await this.sdk.send(during(attempt, command))).ETag;
+  }
+
+  canCopy({ service, bytes }: CopiedPart['original']): boolean {
+    return service === this.service && bytes > COPIED_ABOVE_BYTES;
+  }
+
+  async copyPart(
+    upload: Upload,
+    { index, original }: CopiedPart,
+    attempt: Attempt,
+  ): Promise<StagedPart | undefined> {
+    const PartNumber = index + 1;
+    const copy = new UploadPartCopyCommand({
+      ...this.#upload(upload),
+      PartNumber,
+      CopySource: [original.bucket, ...original.name.split('/')].map(encodeURIComponent).join('/'),
+      CopySourceRange: `bytes=0-${original.bytes - 1}`,
+    });
+    let part = (await this.sdk.send(during(attempt, copy))).CopyPartResult;
+    // Ceph computes the checksum too, but reports it only in the list of parts.
+    if (part?.ChecksumSHA256 === undefined) {
+      const list = new ListPartsCommand({
+        ...this.#upload(upload),
+        PartNumberMarker: String(index),
+        MaxParts: 1,
+      });
+      part = (await this.sdk.send(during(attempt, list))).Parts?.find((one) => one.PartNumber === PartNumber);
+    }
+    if (part?.ChecksumSHA256 === undefined) return undefined;
+    return { digest: Buffer.from(part.ChecksumSHA256, 'base64').toString('hex'), tag: part.ETag };
   }
 
   async joinParts(upload: Upload, parts: readonly StagedPart[], attempt: Attempt): Promise<void> {

@@ -1,7 +1,7 @@
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
-import { isProbe } from '../../repository.ts';
+import { isProbe, type ObjectLocation } from '../../repository.ts';
 import { type BucketAddress, parseBucketAddress } from '../bucketAddress.ts';
 import { BucketRepository } from '../bucketRepository.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
@@ -52,6 +52,10 @@ class S3Repository extends BucketRepository<S3Bucket> {
   async timesWritten(key: string): Promise<number | undefined> {
     const { versions } = await this.history(key);
     return versions.some(isVersioned) ? versions.length : undefined;
+  }
+
+  async locate(key: string): Promise<ObjectLocation> {
+    return { service: this.client.service, bucket: this.client.name, name: this.prefix + key };
   }
 
   protected history(key: string): Promise<History> {
