@@ -33,7 +33,7 @@ export interface Search {
    */
   readonly targets: readonly string[];
   /** The marks of an earlier search. An archive that has not changed since then is not watched again. */
-  readonly since?: ArchiveMarks | undefined;
+  readonly since?: ArchiveMarks | Promise<ArchiveMarks> | undefined;
 }
 
 /**
@@ -61,13 +61,32 @@ export async function findClusterSigns(
       const sign = await askNodes(deps, fingerprint, known);
       if (sign?.sign === 'answers') return [sign];
       const archive = new RecordArchive(backups.repository, fingerprint);
-      const watched = await watchArchive(context, archive, search.since?.[String(fingerprint)]);
+      const watched = await watchArchive(context, archive, (await search.since)?.[String(fingerprint)]);
       if (watched?.isGrowing) return [{ fingerprint: String(fingerprint), sign: 'archive' }];
       if (watched !== undefined) marks[String(fingerprint)] = watched.mark;
       return sign === undefined ? [] : [sign];
     }),
   );
   return { signs: signs.flat(), marks };
+}
+
+/**
+ * Watches the archives while the caller does other work, and returns the marks of the quiet ones for a later
+ * search. It never rejects: that search watches every other archive itself, and reports the failures.
+ */
+export async function findQuietArchives(context: RestateContext, signal: AbortSignal): Promise<ArchiveMarks> {
+  const { backups, fingerprint: configured } = context.deps;
+  if (backups === undefined || configured === undefined) return {};
+  const marks: Record<string, string> = {};
+  const related = await listRelated(context.deps, backups, [configured]).catch(() => []);
+  await Promise.allSettled(
+    related.map(async (fingerprint) => {
+      const archive = new RecordArchive(backups.repository, fingerprint);
+      const watched = await watchArchive(context, archive, undefined, signal);
+      if (watched?.isGrowing === false) marks[String(fingerprint)] = watched.mark;
+    }),
+  );
+  return marks;
 }
 
 /** Asks the nodes that the cluster's newest backup lists, and those at `others`. */
@@ -129,6 +148,7 @@ async function watchArchive(
   { clock }: RestateContext,
   archive: RecordArchive,
   earlier: string | undefined,
+  signal?: AbortSignal,
 ): Promise<{ readonly mark: string; readonly isGrowing: boolean } | undefined> {
   if (earlier === undefined) {
     const { histories } = await archive.summarize();
@@ -138,7 +158,7 @@ async function watchArchive(
   if (mark === earlier) return { mark, isGrowing: false };
   let changes = earlier === undefined ? 0 : 1;
   for (let polls = 0; polls < WATCH.polls && changes < 2; polls += 1) {
-    await clock.sleep(WATCH.everyMs);
+    await clock.sleep(WATCH.everyMs, signal);
     const current = await readMark(archive);
     if (current !== mark) [mark, changes, polls] = [current, changes + 1, -1];
   }

@@ -3,7 +3,11 @@ import { judgeSigns } from '../../../../src/core/restate/clusterSigns.ts';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
 import { Archiver } from '../../../../src/engines/restate/archive/archiver.ts';
 import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
-import { type ArchiveMarks, findClusterSigns } from '../../../../src/engines/restate/restore/oldCluster.ts';
+import {
+  type ArchiveMarks,
+  findClusterSigns,
+  findQuietArchives,
+} from '../../../../src/engines/restate/restore/oldCluster.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
@@ -41,10 +45,11 @@ async function setUp() {
           address,
           answer: { kind: 'silent', reason: '', ...(state.reach === 'rejected' && { accessFailure: 'tls' }) },
         };
-  const deps = { cluster: { observeNode }, backups } as unknown as RestateDeps;
+  const deps = { cluster: { observeNode }, backups, fingerprint: FINGERPRINT } as unknown as RestateDeps;
   const search = (fingerprint = FINGERPRINT, since?: ArchiveMarks) =>
     findClusterSigns({ deps, clock }, { fingerprints: [fingerprint], addresses: [], targets: [], since });
-  return { state, search, repository, archiver };
+  const watchEarly = () => findQuietArchives({ deps, clock }, new AbortController().signal);
+  return { state, search, watchEarly, repository, archiver };
 }
 
 test('finds an unreachable, idle cluster by the writes of its follower, whatever our clock says', async () => {
@@ -70,6 +75,16 @@ test('watches an archive again only if it has changed since the plan', async () 
   await archiver.runRound();
   state.rounds = Infinity;
   expect((await search(FINGERPRINT, marks)).signs).toMatchObject([{ sign: 'archive' }]);
+});
+
+test('an early watch saves the wait for a quiet archive, and never vouches for a growing one', async () => {
+  const { state, search, watchEarly } = await setUp();
+  const quiet = await watchEarly();
+  state.sleeps = 0;
+  expect([(await search(FINGERPRINT, quiet)).signs, state.sleeps]).toEqual([[], 0]);
+  state.rounds = Infinity;
+  expect((await search(FINGERPRINT, await watchEarly())).signs).toMatchObject([{ sign: 'archive' }]);
+  expect((await search(FINGERPRINT, quiet)).signs).toMatchObject([{ sign: 'archive' }]);
 });
 
 test('finds the successor of the configured cluster, and lets the operator accept that it runs', async () => {

@@ -4,7 +4,7 @@ import { ignoreDrError } from '../../../../core/errors.ts';
 import { type RestateConnection, restateDeps } from '../../../../engines/connection.ts';
 import { setOf } from '../../../../engines/restate/backup/pointCopies.ts';
 import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
-import { findClusterSigns } from '../../../../engines/restate/restore/oldCluster.ts';
+import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/restore/oldCluster.ts';
 import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
 import { SnapshotDamage } from '../../../../engines/restate/restore/snapshots.ts';
 import { openPoints } from '../../../../engines/restorePoints.ts';
@@ -118,13 +118,15 @@ export async function restoreFromRepository(
   const deps = restateDeps(connection);
   const nearestProven = options.flag('nearestProven');
   const copyRequest = parseCopyRequest(options);
+  const [context, watching] = [{ deps, clock: app.clock }, new AbortController()];
+  const since = copyRequest ? undefined : findQuietArchives(context, watching.signal);
   const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
     const cluster = { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name };
     const copy = copyRequest && resolveMapping(old, copyRequest);
     const observed = await observeNodes(deps, old);
     const empty = observed.nodes.filter(({ state }) => state === 'empty');
     const search = describeSearch({ cluster, source: selection.source }, old, empty);
-    const life = copy ? undefined : await findClusterSigns({ deps, clock: app.clock }, search);
+    const life = copy ? undefined : await findClusterSigns(context, { ...search, since });
     // A saved plan may be applied with other credentials, and a running cluster's destination is never
     // written.
     const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
@@ -143,8 +145,13 @@ export async function restoreFromRepository(
     });
     return await finishPlan(app, connection, { plan, kind: restoreClusterKind }, options);
   };
-  // A plan that is only shown or is saved for later must have been checked completely.
-  if (options.flag('apply') && options.text('planOut') === undefined)
-    return await restoreReadingOnce(connection, { wanted, nearestProven }, restore);
-  return await restore(await select(connection, wanted, { nearestProven }));
+  try {
+    // A plan that is only shown or is saved for later must have been checked completely.
+    if (options.flag('apply') && options.text('planOut') === undefined)
+      return await restoreReadingOnce(connection, { wanted, nearestProven }, restore);
+    return await restore(await select(connection, wanted, { nearestProven }));
+  } finally {
+    watching.abort();
+    await since;
+  }
 }
