@@ -13,17 +13,16 @@ import { retry } from '../src/system/retry.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { statisticsOf, timed } from './harness/measure.ts';
 import { vlogDr } from './harness/programs.ts';
-import { RestateCalls } from './harness/restateCalls.ts';
+import { describePayment, RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
+import { configureNodes, post } from './harness/restateLab.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
-import { configureNodes, post } from './restateRestore.ts';
 
 const GOAL = { lagMs: 5_000, firstCallMs: 10_000, ratio: 1.3 };
 const MIB = 1024 * 1024;
 const SMALL_MIB = 10;
 /** The default of Restate. More partitions have fewer proven cuts. */
 const PARTITIONS = 24;
-const ACCOUNTS = 997;
 const POLLING = { forMs: 120_000, everyMs: 50 };
 
 /**
@@ -130,14 +129,6 @@ function changeNodes({ dir, state }: Sandbox, verb: string): Promise<unknown> {
 
 function listOrigins({ state }: Sandbox, port: 'ingressPort' | 'adminPort' = 'ingressPort'): string[] {
   return state.restate?.nodes.map((node) => urlOf(node[port])) ?? [];
-}
-
-function describePayment(count: number): { path: string; body: string } {
-  const [from, to] = [`customer${count % ACCOUNTS}`, `merchant${(7 * count) % ACCOUNTS}`];
-  return {
-    path: `/account/${from}/pay`,
-    body: JSON.stringify([{ id: `p${count}`, from, to, delivery: 'call' }]),
-  };
 }
 
 /**

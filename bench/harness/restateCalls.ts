@@ -2,9 +2,19 @@ import { Agent, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const CLIENTS = 32;
+const ACCOUNTS = 997;
 const COUNTERS = 997;
 
 type DescribeCall = (count: number) => { readonly path: string; readonly body?: string };
+
+/** A payment of the sandbox's bank, which usually involves two partitions. */
+export function describePayment(count: number): { path: string; body: string } {
+  const [from, to] = [`customer${count % ACCOUNTS}`, `merchant${(7 * count) % ACCOUNTS}`];
+  return {
+    path: `/account/${from}/pay`,
+    body: JSON.stringify([{ id: `p${count}`, from, to, delivery: 'call' }]),
+  };
+}
 
 /** Calls a Restate sandbox through all ingresses, by default its counters. */
 export class RestateCalls {
