@@ -110,6 +110,8 @@ export interface RestateConfig extends CommonConfig {
   readonly partitionSnapshots?: RepositoryConfig;
   /** The configuration file of this cluster's standby. */
   readonly standby?: string;
+  /** How long a restore from the repository may take. */
+  readonly recoveryTimeObjectiveMs?: number;
   readonly timeouts: { readonly requestMs: number };
   readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string };
 }

@@ -309,6 +309,7 @@ export function normalizeRestate(
   problems.push(...addressProblems({ ...input, addresses }));
   const { repository: partitionSnapshots } = resolveRepository(input.partitionSnapshots, undefined, context);
   const tls = pathsIn(input, ['caFile', 'certFile', 'keyFile'], file);
+  const recoveryTimeObjectiveMs = parseDuration(input.recoveryTimeObjective ?? '');
   return {
     file: context.file,
     driver,
@@ -329,6 +330,7 @@ export function normalizeRestate(
     ...pathsIn(input, ['localRunDir', 'standby'], file),
     ...resolveRepository(input.repository, overrides.repository, context),
     ...(partitionSnapshots && { partitionSnapshots }),
+    ...(recoveryTimeObjectiveMs !== undefined && { recoveryTimeObjectiveMs }),
     timeouts: {
       requestMs: resolveRequestMs(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems),
     },

@@ -23,6 +23,7 @@ interface ParseRequest {
 export function parseConfig({ text, context, overrides, cluster }: ParseRequest): AnyConfig {
   const { file } = context;
   const chosen = chooseCluster(readYaml(text, file), cluster, file);
+  refuseNativeObjective(chosen, file);
   const problems: ConfigProblem[] = [];
   const config =
     detectDriver(chosen) === 'native'
@@ -56,6 +57,14 @@ function shaped<T>(schema: z.ZodType<T>, document: unknown, file: string): T {
   const parsed = schema.safeParse(document);
   if (parsed.success) return parsed.data;
   throw configError(file, toProblems(parsed.error, document));
+}
+
+function refuseNativeObjective(document: unknown, file: string): void {
+  const path = 'recoveryTimeObjective';
+  if (detectDriver(document) !== 'native' || !Object.hasOwn(document ?? {}, path)) return;
+  throw configError(file, [
+    { path, expected: 'this key only with `driver: restate`', received: 'a native cluster' },
+  ]);
 }
 
 /** The `driver` key is optional for native clusters. */

@@ -61,5 +61,7 @@ export function openLog(
 export function restateDeps(connection: RestateConnection): RestateDeps {
   const { config, cluster, processControl, backups, partitionSnapshots } = connection;
   const { name, fingerprint } = config.cluster;
-  return { name, cluster, processControl, ...omitUndefined({ fingerprint, backups, partitionSnapshots }) };
+  const { recoveryTimeObjectiveMs } = config;
+  const optional = omitUndefined({ fingerprint, backups, partitionSnapshots, recoveryTimeObjectiveMs });
+  return { name, cluster, processControl, ...optional };
 }

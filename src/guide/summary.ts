@@ -106,6 +106,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   RESTORE_POINT_DAMAGED: ['The newest restore point is damaged.'],
   TEST_RESTORE_FAILED: ['The last test restore failed.'],
   TEST_RESTORE_OVERDUE: ['A test restore is overdue.'],
+  RESTORE_TOO_SLOW: ['A restore would take longer than the recovery time objective.'],
   ARCHIVE_WITHOUT_BASE: ['The newest archived records have no base to restore from.'],
   SNAPSHOT_BROKEN: ['A backup is damaged.'],
   UNSIGNED_OBJECTS: ['The backup repository contains objects that no trusted key signed.'],

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
+import { parseDuration, SECOND_MS } from '../../core/quantities.ts';
 import { etcdMetaStoreSchema } from './metaStore.ts';
 import { repositorySchema } from './repository.ts';
 import { LOCAL_RUN_DIR, name, PLAYBOOKS, path, STATE_DIR, timeoutsSchema, url } from './values.ts';
@@ -147,6 +148,13 @@ export const restateConfigSchema = z.strictObject({
     .pick({ url: true, endpoint: true, region: true, pathStyle: true, credentials: true })
     .exactOptional()
     .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
+  recoveryTimeObjective: z
+    .string()
+    .refine((text) => (parseDuration(text) ?? 0) >= SECOND_MS, 'a duration of at least 1s, such as 5m')
+    .exactOptional()
+    .describe(
+      'How long a restore from the repository may take, such as `5m`. The follower takes bases to meet it.',
+    ),
   standby: path
     .exactOptional()
     .describe(

@@ -338,6 +338,7 @@ const CODES = {
   RESTORE_POINT_DAMAGED: { severity: 'warning' },
   TEST_RESTORE_FAILED: { severity: 'warning' },
   TEST_RESTORE_OVERDUE: { severity: 'warning' },
+  RESTORE_TOO_SLOW: { severity: 'warning' },
   SNAPSHOT_BROKEN: {
     severity: 'warning',
     playbook: 'repository-lost',

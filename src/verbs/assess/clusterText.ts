@@ -1,8 +1,10 @@
 import { grouped } from '../../core/compare.ts';
 import { isEnsemble } from '../../core/logletKinds.ts';
 import { logsText } from '../../core/logNames.ts';
-import { durationText, folded, inflect, listOf, momentText } from '../../core/text.ts';
+import { describeRates } from '../../core/restate/restoreTime.ts';
+import { durationText, folded, inflect, listOf, momentText, plural } from '../../core/text.ts';
 import { names, SEVERITY_WORD, versionsText } from '../../plans/text.ts';
+import { bytesText } from '../../system/progress.ts';
 import type { AssessedServer, Assessment } from './result.ts';
 
 /**
@@ -20,6 +22,7 @@ export function clusterText(assessment: Assessment, isVerbose = false): string[]
     backupText(assessment),
     ...pointText(assessment),
     ...archiveText(assessment),
+    ...restoreTimeText(assessment),
     ...testText(assessment),
   ];
 }
@@ -114,6 +117,17 @@ function archiveText({ archive, findings }: Assessment): string[] {
   const more = archive.restorable.length > 1 ? `, and ${archive.restorable.length - 1} earlier ranges` : '';
   const checked = `, checked at ${momentText(archive.checkedAt)}`;
   return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
+}
+
+function restoreTimeText({ restoreTime }: Assessment): string[] {
+  if (restoreTime === undefined) return [];
+  const { expectedMs, objectiveMs, snapshotBytes, records, measured } = restoreTime;
+  const size = `${bytesText(snapshotBytes)} of snapshots and ${plural(records, 'record')}`;
+  const objective = objectiveMs === null ? '' : `; the objective is ${durationText(objectiveMs)}`;
+  return folded(
+    `about ${durationText(expectedMs)} for ${size}${objective}. ${describeRates(measured)}`,
+    `Restore     ${expectedMs > (objectiveMs ?? Infinity) ? 'WARN' : 'OK  '}  `,
+  );
 }
 
 function ageText(seconds: number): string {

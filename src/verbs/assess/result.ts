@@ -3,6 +3,7 @@ import { metaStoreHealthSchema } from '../../core/codec/chain.ts';
 import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../../core/codec/common.ts';
 import type { NextCommand } from '../../core/commandLine.ts';
 import { type Cause, causeSchema, findingSchema, type ReportedFinding } from '../../core/findings/causes.ts';
+import { RESTORE_PARTS, restoreMeasurementSchema } from '../../core/restate/restoreTime.ts';
 import { archiveReportSchema } from '../../engines/restate/archive/summary.ts';
 import { testRestoreSchema } from '../../repository/checks/documents.ts';
 
@@ -137,6 +138,22 @@ const partitionSchema = z.object({
   archivedLsn: z.string().nullable(),
 });
 
+/** The expected time of `restore --to latest --apply`, until every partition answers. */
+const restoreTimeSchema = z.object({
+  expectedMs: z.number(),
+  /** The time with snapshots of the same size and no records. `null` if the base has no snapshots. */
+  freshBaseMs: z.number().nullable(),
+  objectiveMs: z.number().nullable(),
+  base: z.object({ id: z.string(), at: z.number() }),
+  snapshotBytes: z.number(),
+  /** The archived records after the base's snapshots. */
+  records: z.number(),
+  rates: z.object({ fixedMs: z.number(), bytesPerSecond: z.number(), recordsPerSecond: z.number() }),
+  /** The parts whose rates come from `measurements`. The other parts have built-in rates. */
+  measured: z.array(z.enum(RESTORE_PARTS)),
+  measurements: z.array(restoreMeasurementSchema),
+});
+
 /** What `assess` found, for every engine. */
 export const assessmentSchema = z.object({
   cluster: z.object({
@@ -195,6 +212,8 @@ export const assessmentSchema = z.object({
   testRestore: testRestoreSchema.extend({ ageSeconds: z.number() }).exactOptional(),
   /** Restate only, and only if records were archived. `lagSeconds` is the lag at the time `checkedAt`. */
   archive: archiveReportSchema.extend({ checkedAt: z.number(), lagSeconds: z.number() }).exactOptional(),
+  /** Restate only, and only if the archive has a restorable moment. */
+  restoreTime: restoreTimeSchema.exactOptional(),
   findings: z.array(findingSchema),
   /** The findings grouped by cause, most severe first. The text report shows these. */
   causes: z.array(causeSchema),

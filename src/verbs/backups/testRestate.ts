@@ -4,7 +4,7 @@ import { positionSchema } from '../../core/codec/common.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { durationText } from '../../core/text.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
-import { formatTime, preparePastNode, restoreReadingOnce } from '../restore/index.ts';
+import { formatTime, preparePastNode, RestoreTimer, restoreReadingOnce } from '../restore/index.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
 
 /** The result of `backups test-restore` for Restate. */
@@ -33,6 +33,7 @@ export async function testRestate(
 ): Promise<TestOutcome> {
   const { clock } = app;
   const startedAt = clock.now();
+  const timer = new RestoreTimer(connection);
   const load = preparePastNode(app, connection);
   const request = { wanted, nearestProven: false };
   const { selection, node } = await restoreReadingOnce(connection, request, async (selected) => ({
@@ -40,6 +41,10 @@ export async function testRestate(
     node: await load(selected.selection),
   }));
   const problems = [...node.problems];
+  if (problems.length === 0 && selection.warnings.length === 0) {
+    const { fingerprint = BigInt(selection.source.fingerprint) } = connection.config.cluster;
+    await timer.store(fingerprint, selection, { source: 'test', durationMs: timer.elapsedMs });
+  }
   const env = { RESTATE_ADMIN_URL: node.adminUrl, RESTORED_AT: formatTime(selection.at) };
   if (problems.length === 0) problems.push(...(await runCheck(app, check, env)));
   problems.push(...selection.warnings);

@@ -4,6 +4,7 @@ export { assertCompatible } from './restate/repository/checks.ts';
 export { restoreReadingOnce } from './restate/repository/command.ts';
 export { assertOwnDestination } from './restate/repository/copy.ts';
 export { withDestination } from './restate/repository/destination.ts';
+export { RestoreTimer } from './restate/repository/measure.ts';
 export { findObstacles, listCandidates } from './restate/repository/plan.ts';
 export { backUp } from './restate/repository/record.ts';
 export { findClusterAt, findPoint, formatTime, verifyPointData } from './restate/repository/select.ts';

@@ -83,6 +83,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   RESTORE_POINT_DAMAGED: 'An object that the newest restore point needs is missing or damaged.',
   TEST_RESTORE_FAILED: 'The last recorded test restore failed, or its check command did.',
   TEST_RESTORE_OVERDUE: 'The follower has missed at least two scheduled test restores.',
+  RESTORE_TOO_SLOW: 'Restate: a restore is expected to take longer than `recoveryTimeObjective`.',
   ARCHIVE_WITHOUT_BASE:
     'Restate: no base precedes the newest archived records, so they cannot be restored yet.',
   PARTITION_SNAPSHOT_MISSING:

@@ -36,6 +36,7 @@ export interface RestateDeps {
   readonly backups?: SetBackups;
   /** Restate's own snapshot repository, if the configuration names it. */
   readonly partitionSnapshots?: Repository;
+  readonly recoveryTimeObjectiveMs?: number;
 }
 
 /** Evidence that the operator supplies, in addition to what the cluster reports. */

@@ -13,6 +13,7 @@ import type { Repository } from '../../../repository/repository.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { findUnrestorable } from '../restorable.ts';
 import type { Assessment } from '../result.ts';
+import { assessRestoreTime, findSlowRestore } from './restoreTime.ts';
 import type { Checks, Found, RestateState } from './state.ts';
 
 /**
@@ -30,8 +31,11 @@ const BACK_UP = nextCommand('backup', '--data');
 export async function assessArchive(
   repository: Repository | undefined,
   fingerprint: bigint | undefined,
-  deps: ClusterClockDeps & { readonly addresses: readonly string[] },
-): Promise<Pick<Assessment, 'archive'>> {
+  deps: ClusterClockDeps & {
+    readonly addresses: readonly string[];
+    readonly objectiveMs?: number | undefined;
+  },
+): Promise<Pick<Assessment, 'archive' | 'restoreTime'>> {
   if (repository === undefined || fingerprint === undefined) return {};
   const clock = new ClusterClock(deps);
   const began = clock.monotonic();
@@ -48,6 +52,7 @@ export async function assessArchive(
       checkedAt: askedAt,
       lagSeconds: Math.max(0, Math.round((askedAt - since) / 1_000)),
     },
+    ...(await assessRestoreTime(repository, fingerprint, report, deps.objectiveMs)),
   };
 }
 
@@ -123,6 +128,7 @@ export const ARCHIVE_CHECKS: Checks = {
   RESTORE_POINT_DAMAGED: (state) => findShared(state, 'RESTORE_POINT_DAMAGED'),
   TEST_RESTORE_FAILED: (state) => findShared(state, 'TEST_RESTORE_FAILED'),
   TEST_RESTORE_OVERDUE: (state) => findShared(state, 'TEST_RESTORE_OVERDUE'),
+  RESTORE_TOO_SLOW: ({ restoreTime }) => findSlowRestore(restoreTime),
 
   ARCHIVE_WITHOUT_BASE: (state) => {
     const newest = state.archive?.histories.at(-1);

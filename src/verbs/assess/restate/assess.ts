@@ -148,6 +148,7 @@ async function assessOnce(
       cluster: deps.cluster,
       clock,
       addresses: answering,
+      objectiveMs: deps.recoveryTimeObjectiveMs,
     })),
   };
   const chains = newestCopy(CHAINS, evidence.sets)?.set.chains;

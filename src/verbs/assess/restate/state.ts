@@ -8,7 +8,7 @@ import type { NodeInfo } from './servers.ts';
 
 /** Everything that the checks of a Restate cluster read. */
 export interface RestateState
-  extends Pick<Assessment, 'metaStore' | 'logs' | 'archive' | 'restorePoint' | 'testRestore'>,
+  extends Pick<Assessment, 'metaStore' | 'logs' | 'archive' | 'restorePoint' | 'testRestore' | 'restoreTime'>,
     NodeInfo,
     CopyInfo {
   readonly partitions: NonNullable<Assessment['partitions']>;

@@ -15,6 +15,7 @@ import { planRestoreCluster, restoreClusterKind } from './apply.ts';
 import { describeSearch } from './checks.ts';
 import { parseCopyRequest, resolveMapping } from './copy.ts';
 import { withDestination } from './destination.ts';
+import { RestoreTimer } from './measure.ts';
 import {
   findClusterAt,
   findPoint,
@@ -112,6 +113,7 @@ export async function restoreFromRepository(
   wanted: string,
   options: Options<'restore'>,
 ): Promise<ExitCode> {
+  const timer = new RestoreTimer(connection);
   const accepted = options.texts('acceptUnproven');
   if (accepted.some((value) => value !== 'cluster'))
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
@@ -143,7 +145,7 @@ export async function restoreFromRepository(
       isSigned: deps.backups?.repository.signed !== undefined,
       acceptUnproven: accepted.length > 0,
     });
-    return await finishPlan(app, connection, { plan, kind: restoreClusterKind }, options);
+    return await finishPlan(app, connection, { plan, kind: timer.endPlanning(restoreClusterKind) }, options);
   };
   try {
     // A plan that is only shown or is saved for later must have been checked completely.
