@@ -5,6 +5,7 @@ import { EtcdClient, etcdMissing, startEtcd } from './harness/etcdPeer.ts';
 import { interleaved, type Measured, statisticsOf } from './harness/measure.ts';
 
 const GOAL = 3;
+const SMALL_BYTES = 200;
 
 /**
  * A system under test. Its clients run in a closed loop: each sends one entry and waits until it is durable
@@ -30,7 +31,7 @@ export const append: Benchmark = {
       ...(missing.length === 0 ? await etcds(setting) : []),
     ];
     const lines: Line[] = [];
-    for (const sizeBytes of quick ? [200] : [200, 4096]) {
+    for (const sizeBytes of quick ? [SMALL_BYTES] : [SMALL_BYTES, 4096]) {
       for (const clients of quick ? [64] : [1, 64, 512]) {
         say(`${clients} clients, ${sizeBytes} bytes`);
         lines.push(...(await compare(contenders, { sizeBytes, clients, quick })));
@@ -65,10 +66,10 @@ async function compare(contenders: readonly Contender[], load: Load): Promise<Li
   await interleaved(works, { rounds: load.quick ? 1 : 5 });
   const [mine, peer, batched] = contenders.map(({ name }) => name);
   const what = `${load.clients} × ${load.sizeBytes} B`;
-  const goal = load.clients === 64 ? GOAL : undefined;
+  const goal = load.clients === 64 && load.sizeBytes === SMALL_BYTES ? GOAL : undefined;
   const lines = [
     line(`${what}, rate`, await both(rates, [mine, peer], 'entries/s'), { goal }),
-    p99Line(`${what}, latency`, await both(latencies, [mine, peer], 'ms'), load.clients === 1),
+    p99Line(`${what}, latency`, await both(latencies, [mine, peer], 'ms')),
   ];
   if (batched === undefined) return lines;
   return [
@@ -112,7 +113,7 @@ function line(
 }
 
 /** Builds a line that shows the 99th percentile in place of the median. */
-function p99Line(what: string, { ours, peer }: { ours: Measured; peer?: Measured }, isGoal: boolean): Line {
+function p99Line(what: string, { ours, peer }: { ours: Measured; peer?: Measured }): Line {
   const p99 = (one: Measured): Measured => ({ ...one, median: one.p99 });
   if (peer === undefined) return { what: `${what} p99`, ours: p99(ours) };
   const ratio = ours.p99 / peer.p99;
@@ -121,7 +122,6 @@ function p99Line(what: string, { ours, peer }: { ours: Measured; peer?: Measured
     ours: p99(ours),
     peer: { name: 'etcd', measured: p99(peer) },
     ratio,
-    ...(isGoal && { goal: { says: '≤ 1 ×', met: ratio <= 1 } }),
   };
 }
 

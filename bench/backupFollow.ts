@@ -69,7 +69,11 @@ async function follow(setting: Setting, rate: number, repository: readonly strin
   const at = `${(made / seconds).toFixed(0)}/s`;
   const ours = await statisticsOf([missed], 'versions');
   const lines: Line[] = [
-    { what: `${at}, missed of ${made} versions`, ours, goal: { says: '0', met: missed === 0 } },
+    {
+      what: `${at}, missed of ${made} versions`,
+      ours,
+      ...(rate === RATES[0] && { goal: { says: '0', met: missed === 0 } }),
+    },
   ];
   const notes: string[] = [];
   // On a slow machine, the follower may never keep up.

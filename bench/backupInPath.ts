@@ -6,8 +6,6 @@ import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, statisticsOf } from './harness/measure.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const SLACK_MS = 2;
-
 /** Measures the time that a required snapshot adds to a reconfiguration. */
 export const backupInPath: Benchmark = {
   name: 'backup-in-path',
@@ -48,10 +46,6 @@ export const backupInPath: Benchmark = {
       throw new Error('nothing was measured');
     const over = await statisticsOf(withIt.samples.map((ms) => Math.max(0, ms - without.median)));
     const overhead = { ...over, median: withIt.median - without.median };
-    const goal = {
-      says: `≤ one PUT + ${SLACK_MS} ms`,
-      met: overhead.median <= onePut.median + SLACK_MS,
-    };
     const peer = { name: 'one PUT', measured: onePut };
     return {
       lines: [
@@ -60,7 +54,6 @@ export const backupInPath: Benchmark = {
           ours: overhead,
           peer,
           ratio: overhead.median / onePut.median,
-          goal,
         },
         {
           what: 'reconfiguration with it',

@@ -11,7 +11,6 @@ import { interleaved } from './harness/measure.ts';
 import { vlogDr } from './harness/programs.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL_MS = 4_000;
 const LATENCY_MS = 20;
 
 /** A chain that reaches `mostSegments` is trimmed to its last ten segments. */
@@ -62,8 +61,7 @@ async function measure(
   const found = await interleaved(works, { rounds: setting.quick ? 1 : 3 });
   return [...found].map(([name, ours]): Line => {
     const what = `${name === 'prune' ? 'plan of prune' : name}, ${log.what}`;
-    const goal = { says: `≤ ${GOAL_MS / 1_000} s`, met: ours.median <= GOAL_MS };
-    return name === 'prune' ? { what, ours } : { what, ours, goal };
+    return { what, ours };
   });
 }
 

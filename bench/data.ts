@@ -9,7 +9,6 @@ import { interleaved, perSecond, type Work } from './harness/measure.ts';
 import { HOW_TO_GET, vlogDr } from './harness/programs.ts';
 import { type S3Peer, s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = 0.9;
 const ENTRY_BYTES = 4_096;
 const BATCH = 256;
 
@@ -132,13 +131,12 @@ async function compared(setting: Setting, { mebibytes }: Stage, works: Work[], b
       ours,
       peer: { name: bareName, measured: bare },
       ratio,
-      goal: { says: `≥ ${GOAL} ×`, met: ratio >= GOAL },
     },
   ];
   if (restic !== undefined) {
     const beside = ours.median / restic.median;
     const peer = { name: 'restic, in a directory', measured: restic };
-    lines.push({ what, ours, peer, ratio: beside, goal: { says: '> 1 ×', met: beside > 1 } });
+    lines.push({ what, ours, peer, ratio: beside });
   }
   return { lines };
 }

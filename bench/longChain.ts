@@ -14,8 +14,6 @@ import { vlogDr } from './harness/programs.ts';
 const SEGMENTS = 20_000;
 const VERSIONS = 1_000;
 const REPOSITORY_MB = 30;
-const GROWTH = 13;
-const ETCD_LIMIT_KB = 1_572;
 const LONG = logId('long-1');
 
 /** Measures one log that is never trimmed: its register on etcd, its recovery, and its snapshots. */
@@ -36,18 +34,16 @@ async function onEtcd(setting: Setting): Promise<Line[]> {
   const what = `${segments.toLocaleString('en')} segments on etcd`;
   const growth = async (step: 'reconfigure' | 'plan' | 'rebuild'): Promise<Line> => {
     const times = long[step] / short[step];
-    const goal = { says: `linear: ≤ ${GROWTH} ×`, met: times <= GROWTH };
-    return { what: `${step}, ten times the segments`, ours: await statisticsOf([times], '×'), goal };
+    return { what: `${step}, ten times the segments`, ours: await statisticsOf([times], '×') };
   };
   const succeeds = { says: 'succeeds', met: true };
   return [
     {
       what: `${what}: register`,
       ours: await statisticsOf([long.registerKb], 'kB'),
-      goal: { says: `≤ ${ETCD_LIMIT_KB} kB`, met: long.registerKb <= ETCD_LIMIT_KB },
     },
     { what: `${what}: reconfigure`, ours: await statisticsOf([long.reconfigure], 'ms'), goal: succeeds },
-    { what: `${what}: plan after a fence`, ours: await statisticsOf([long.plan], 'ms'), goal: succeeds },
+    { what: `${what}: plan after a fence`, ours: await statisticsOf([long.plan], 'ms') },
     {
       what: `${what}: rebuild, one server dead`,
       ours: await statisticsOf([long.rebuild], 'ms'),

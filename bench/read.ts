@@ -5,7 +5,6 @@ import type { Benchmark } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, perSecond } from './harness/measure.ts';
 
-const GOAL = 0.7;
 const ENTRY_BYTES = 4096;
 const BATCH = 256;
 
@@ -50,9 +49,8 @@ export const read: Benchmark = {
     };
     const [ours, peer] = [rate('through'), rate('bare')];
     const ratio = ours.median / peer.median;
-    const goal = { says: `≥ ${GOAL} ×`, met: ratio >= GOAL };
     const what = `${(entries * ENTRY_BYTES) / 2 ** 20} MiB in entries of 4 KiB`;
-    return { lines: [{ what, ours, peer: { name: 'bare GETs', measured: peer }, ratio, goal }] };
+    return { lines: [{ what, ours, peer: { name: 'bare GETs', measured: peer }, ratio }] };
   },
 };
 

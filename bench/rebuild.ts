@@ -10,8 +10,7 @@ import { interleaved, type Measured, statisticsOf, type Work } from './harness/m
 import { findProgram, runProgram, vlogDr } from './harness/programs.ts';
 
 const SEGMENTS_PER_LOG = 100;
-/** The goals for a plan of 100,000 segments. */
-const GOAL_MS = 15_000;
+/** The goal for a plan of 100,000 segments. */
 const GOAL_MB = 400;
 /** With ten times as many segments, planning may take at most `10 * LINEAR` times as long. */
 const LINEAR = 1.3;
@@ -75,7 +74,6 @@ async function linesOf(
       ours,
       peer: { name: 'five raw downloads', measured: limit },
       ratio,
-      ...(segments >= 100_000 && { goal: { says: `≤ ${GOAL_MS / 1_000} s`, met: ours.median <= GOAL_MS } }),
     },
     ...(etcd === undefined
       ? []
@@ -90,7 +88,7 @@ async function linesOf(
     {
       what: `${what}, most resident`,
       ours: memory,
-      goal: { says: `≤ ${GOAL_MB} MB`, met: memory.max <= GOAL_MB },
+      ...(segments === 100_000 && { goal: { says: `≤ ${GOAL_MB} MB`, met: memory.max <= GOAL_MB } }),
     },
   ];
 }

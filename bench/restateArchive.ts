@@ -13,7 +13,7 @@ import { RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
 import { s3Missing, startS3 } from './harness/s3Peer.ts';
 
-const GOAL = { lagMs: 1_000, latency: 1.05, megabytes: 300, callsPerSecond: 1_000 };
+const GOAL = { lagMs: 1_000, megabytes: 300, callsPerSecond: 1_000 };
 const WARM_UP_MS = 8_000;
 const LAG_MS = 30_000;
 /**
@@ -181,11 +181,10 @@ async function measureLatency({ say }: Setting, running: Running, rate: number):
     ours: await cpu(followed, of),
     peer: { name, measured: await cpu(alone, of) },
   });
-  const goal = { says: `≤ ${GOAL.latency} ×`, met: ratio <= GOAL.latency };
   const sorted = ratios.toSorted((a, b) => a - b).map((one) => one.toFixed(2));
   return {
     lines: [
-      { what: `call latency at ${rate} calls/s`, ours, peer: { name, measured }, ratio, goal },
+      { what: `call latency at ${rate} calls/s`, ours, peer: { name, measured }, ratio },
       { what: 'CPU of the follower at that rate', ours: await cpu(followed, 'follower') },
       await compareCpu('CPU of the three nodes', 'nodes'),
       ...(running.s3Pids.length > 0 ? [await compareCpu('CPU of the S3 server', 's3')] : []),

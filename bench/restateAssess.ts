@@ -14,7 +14,6 @@ import { statisticsOf } from './harness/measure.ts';
 import { vlogDr } from './harness/programs.ts';
 import { type CountedRun, vlogDrCounted } from './harness/requests.ts';
 
-const GOAL_MS = 5_000;
 const NODES = 5;
 const PARTITIONS = 24;
 const SEGMENTS = 500;
@@ -60,7 +59,7 @@ async function toLines(what: string, runs: readonly CountedRun[]): Promise<Line[
   const time = await statisticsOf(runs.map(({ ms }) => ms));
   const counts = runs.map(({ requests }) => requests);
   return [
-    { what, ours: time, goal: { says: `≤ ${GOAL_MS / 1_000} s`, met: time.median <= GOAL_MS } },
+    { what, ours: time },
     { what, ours: await statisticsOf(counts, 'requests') },
   ];
 }

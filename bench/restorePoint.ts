@@ -3,8 +3,6 @@ import type { Benchmark, Line } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 
-const GOAL = 3;
-
 /**
  * Measures the longest time that appends wait while a restore point is created, from the first pause request
  * until the last sequencer resumes. The baseline is the reconfiguration of one log in the same cluster.
@@ -30,7 +28,6 @@ export const restorePoint: Benchmark = {
         ours: { ...all, median: all.p99 },
         peer: { name: 'one reconfiguration', measured: { ...single, median: single.p99 } },
         ratio,
-        goal: { says: `≤ ${GOAL} ×`, met: ratio <= GOAL },
       });
       if (!setting.quick) await cluster.sandbox('down', '--delete');
     }

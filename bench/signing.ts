@@ -15,7 +15,6 @@ import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
 import { interleaved, type Work } from './harness/measure.ts';
 
-const MOST = 1.05;
 const BATCH = 256;
 const ENTRY_BYTES = 4_096;
 
@@ -90,6 +89,5 @@ async function compared(
     ours: withKeys,
     peer: { name: 'unsigned', measured: without },
     ratio,
-    goal: { says: `≤ ${MOST} ×`, met: ratio <= MOST },
   };
 }

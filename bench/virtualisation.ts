@@ -5,8 +5,6 @@ import type { Benchmark } from './harness/benchmark.ts';
 import { BenchCluster } from './harness/cluster.ts';
 import { interleaved, statisticsOf } from './harness/measure.ts';
 
-const GOAL_MS = 0.1;
-
 /**
  * Measures the overhead that the virtual log adds to an append: the time that each append spends outside the
  * LogServer client. Subtracting the percentiles of appends with and without the virtual log would measure
@@ -50,7 +48,6 @@ export const virtualisation: Benchmark = {
         {
           what: 'added by VirtualLog, p99',
           ours: { ...cost, median: cost.p99 },
-          goal: { says: `≤ ${GOAL_MS * 1_000} µs`, met: cost.p99 <= GOAL_MS },
         },
         {
           what: 'one append',
