@@ -79,6 +79,13 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The follower has missed at least two scheduled test restores.
+      - alert: VlogDrRestoreTooSlow
+        expr: vlog_dr_restore_expected_seconds > vlog_dr_restore_objective_seconds
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: A restore of Restate is expected to take longer than the recovery time objective.
+          action: Read the follower's alarm `restoreTooSlow`, which says whether a new base would help.
       - alert: VlogDrLogRolledBack
         expr: vlog_dr_alarms{kind="rolledBack"} > 0
         labels: { severity: page }

@@ -21,7 +21,7 @@ export interface Follower extends Process {
 }
 
 /** Starts the shipped `backup --follow --data`. It runs until its process is killed. */
-export function startFollower(world: World, process: Process): Follower {
+export function startFollower(world: World, process: Process, objectiveMs?: number): Follower {
   const { connection, clock } = process;
   const emit = (event: FollowEvent): void => {
     if (event.event === 'base') world.count(event.deleted > 0 ? 'base and prune' : 'base');
@@ -36,7 +36,7 @@ export function startFollower(world: World, process: Process): Follower {
   const records = new RecordFollower({ ...deps, alarms, emit });
   const bases = new BaseKeeper(
     { ...deps, backups: sets.backups, lockedDays: undefined, records, alarms, emit },
-    { everyMs: HOUR_MS, keepMs: async () => KEEP_MS },
+    { everyMs: HOUR_MS, objectiveMs, keepMs: async () => KEEP_MS },
   );
   const follower = new DataFollower({ registers, records, bases });
   follower.run(new AbortController().signal).catch((error: unknown) => world.crash(error));

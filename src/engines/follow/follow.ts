@@ -8,6 +8,7 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
 import { LogFollower } from '../native/follow/logFollower.ts';
 import type { RecordsStatus } from '../restate/follow/recordFollower.ts';
+import type { ForecastStatus } from '../restate/follow/restoreForecast.ts';
 import { Alarms } from './alarms.ts';
 import type { CheckStatus } from './checks/repositoryChecker.ts';
 import type { TestRestoreStatus } from './checks/testRestorer.ts';
@@ -30,6 +31,8 @@ export interface FollowStatus {
   readonly registers?: RegistersStatus;
   /** Restate with `--data` only. `baseAt` is the time of the newest base that the records continue. */
   readonly records?: RecordsStatus & { readonly baseAt?: number };
+  /** Restate with `--data` only, once there is a base. */
+  readonly restore?: ForecastStatus;
   readonly checks?: CheckStatus;
   /** With `--test-restore` only. */
   readonly testRestore?: TestRestoreStatus;

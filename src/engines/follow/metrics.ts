@@ -1,3 +1,4 @@
+import { RESTORE_PARTS } from '../../core/restate/restoreTime.ts';
 import { listOf } from '../../core/text.ts';
 import type { Metric } from '../../system/ports.ts';
 import { listSetMetrics } from './earlierMetrics.ts';
@@ -103,6 +104,7 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
     })),
     ...(status.registers ? listSetMetrics({ ...status.registers, isBackedUp: status.isBackedUp }, now) : []),
     ...(status.records ? listArchiveMetrics(status.records, now) : []),
+    ...(status.restore ? listRestoreMetrics(status.restore) : []),
     ...(status.checks ? listCheckMetrics(status.checks, now) : []),
     ...(status.testRestore ? listTestMetrics(status.testRestore, now) : []),
   );
@@ -144,6 +146,20 @@ function listTestMetrics(status: NonNullable<FollowStatus['testRestore']>, now: 
     last !== undefined && gauge('test_restore_ok', 'Whether the last test restore passed.', Number(last.ok)),
     last !== undefined &&
       gauge('test_restore_duration_seconds', 'Duration of the last test restore.', last.durationMs / 1000),
+  );
+}
+
+function listRestoreMetrics(status: NonNullable<FollowStatus['restore']>): Metric[] {
+  const { expectedMs, objectiveMs, measured } = status;
+  return listOf(
+    gauge('restore_expected_seconds', 'Expected time of a restore of the latest moment.', expectedMs / 1000),
+    gauge(
+      'restore_unmeasured_parts',
+      'Parts of that estimate that use built-in rates instead of measured ones.',
+      RESTORE_PARTS.length - measured.length,
+    ),
+    objectiveMs !== undefined &&
+      gauge('restore_objective_seconds', 'The recovery time objective.', objectiveMs / 1000),
   );
 }
 

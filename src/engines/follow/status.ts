@@ -88,6 +88,8 @@ export const ALARM_KINDS = [
   'archiveFailing',
   /** Restate: no base could be taken when one was due. */
   'baseFailing',
+  /** Restate: a restore is expected to take longer than the recovery time objective. */
+  'restoreTooSlow',
   /** Restate: a log has lost records that were archived, as after a volume was replaced by an older copy. */
   'rolledBack',
   /** Restate: this machine's clock differs from the nodes' clocks. */

@@ -190,6 +190,7 @@ function withRecords(
     // Each restore point includes a base. If points are scheduled, a separate base is needed only if a
     // point's base is late or unusable.
     everyMs: pointsEveryMs === undefined ? BASE_EVERY_MS : 1.5 * pointsEveryMs,
+    objectiveMs: connection.config.recoveryTimeObjectiveMs,
     keepMs: async (cluster: string) => (await retention.read(cluster)).keepMs,
   };
   const reporter = { ...silentReporter, warn: (message: string) => deps.reporter.warn(message) };

@@ -1,15 +1,19 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { listed } from '../../../src/repository/repository.ts';
+import { addMeasurement, readMeasurements } from '../../../src/repository/restate/bases/measurements.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
+import { DataFollowerProcess } from '../../support/restate/dataFollower.ts';
 import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes.ts';
 import { recordEffects } from '../../support/restate/production.ts';
 import type { RestateSandbox } from '../../support/restate.ts';
 
 let sandbox: RestateSandbox | undefined;
+let follower: DataFollowerProcess | undefined;
 afterEach(async () => {
+  await follower?.stop('SIGKILL');
   await sandbox?.down();
   sandbox = undefined;
   vi.unstubAllEnvs();
@@ -53,6 +57,9 @@ describeWith('s3', 'without any copy of a volume', () => {
     await cli.must(0, 'restore-point', 'verify', 'p');
     const tested = await recordEffects(sandbox, () => cli.must(0, 'backups', 'test-restore', '--point', 'p'));
     expect(tested).toEqual({ deploymentConnections: 0, changedSnapshotKeys: [] });
+    const repository = await openFileRepository(`file://${root}`);
+    const old = BigInt(chunk?.split('/')[1] ?? 0);
+    expect(await readMeasurements(repository, old)).toMatchObject([{ source: 'test' }]);
 
     const { stdout } = await cli.must(0, 'restore', '--to', 'p', '--apply', '--yes', '--json');
     expect(validated('restore', stdout)).toMatchObject({ verdict: 'proven', configUpdated: true });
@@ -67,5 +74,29 @@ describeWith('s3', 'without any copy of a volume', () => {
     });
     await cli.must(0, 'backups', 'prune', '--keep', '1', '--confirm', '--yes');
     await cli.must(0, 'restore-point', 'verify', 'p');
+
+    // At a minute for each record, a few payments exceed the objective.
+    const slow = { source: 'test', at: 0, snapshotBytes: 0, records: 1e5, durationMs: 6e9 } as const;
+    await addMeasurement(repository, old, slow);
+    await appendFile(cli.file('vlog-dr.yaml'), '\nrecoveryTimeObjective: 1h\n');
+    await cli.must(0, 'backup', '--data');
+    await sandbox.until(sandbox.startLoad({ isPaced: false }), 20);
+    await sandbox.stopLoad();
+    await cli.must(0, 'backup', '--data');
+    const assess = async () => validated('assess', (await cli.run(['assess', '--json'])).stdout);
+    const tooSlow = [expect.objectContaining({ code: 'RESTORE_TOO_SLOW' })];
+    expect(await assess()).toMatchObject({
+      restoreTime: { measurements: [{ source: 'restore' }, slow] },
+      findings: expect.arrayContaining(tooSlow),
+      next: { command: expect.stringContaining('backup --follow --data') },
+    });
+    expect((await cli.run(['assess'])).stdout).toMatch(/Restore +WARN/);
+    follower = new DataFollowerProcess(cli.file('vlog-dr.yaml'), '--metrics-port', '0');
+    const { id } = await follower.until('base');
+    expect(await follower.metric('restore_expected_seconds')).toBeLessThan(3_600);
+    expect(await assess()).toMatchObject({
+      restoreTime: { base: { id } },
+      findings: expect.not.arrayContaining(tooSlow),
+    });
   });
 });

@@ -12,6 +12,7 @@ import { runTask, type TaskDeps } from '../../follow/loop.ts';
 import { takeContinuedBase } from '../archive/continuedBase.ts';
 import type { BaseDeps } from '../backup/base.ts';
 import type { RecordFollower } from './recordFollower.ts';
+import { type ContinuedBase, RestoreForecast } from './restoreForecast.ts';
 
 interface PrunerDeps extends Pick<TaskDeps, 'clock' | 'reporter'> {
   /** The days of `repository.retention`. */
@@ -27,6 +28,8 @@ interface BaseKeeperDeps extends Omit<BaseDeps, 'signal'>, PrunerDeps, TaskDeps 
 
 export interface BaseSchedule {
   readonly everyMs: number;
+  /** The recovery time objective, for which bases are taken more often. */
+  readonly objectiveMs?: number | undefined;
   /** Returns the length of the time range that stays restorable. */
   readonly keepMs: (cluster: string) => Promise<number>;
 }
@@ -37,15 +40,16 @@ const BACK_OFF = { firstMs: 5_000, mostMs: 300_000 } as const;
 const REACH = { forMs: 120_000, everyMs: 100 } as const;
 
 /**
- * Takes a base at the start of each history and then at intervals, and deletes what the retained time range
- * no longer needs.
+ * Takes a base at the start of each history, at intervals, and when the recovery time objective needs one.
+ * Deletes the objects that the retained time range no longer needs.
  */
 export class BaseKeeper {
+  readonly forecast: RestoreForecast;
   readonly #deps: BaseKeeperDeps;
   readonly #schedule: BaseSchedule;
   readonly #pruner: Pruner;
   /** The newest base that the current history continues. */
-  #newest: (Pick<BaseRef, 'id' | 'at'> & { readonly history: number }) | undefined;
+  #newest: ContinuedBase | undefined;
   #mustReplace = false;
   /** The retention that the last prune used. */
   #keepMs = Infinity;
@@ -55,6 +59,7 @@ export class BaseKeeper {
     this.#deps = { ...deps, clock: deps.records.clock };
     this.#schedule = schedule;
     this.#pruner = new Pruner(this.#deps);
+    this.forecast = new RestoreForecast(deps, schedule.objectiveMs);
   }
 
   get newest(): Pick<BaseRef, 'id' | 'at'> | undefined {
@@ -89,13 +94,17 @@ export class BaseKeeper {
     const { history } = records.status;
     // A resumed history has not been compared with the cluster until this follower has added to it.
     const isCurrent = records.status.storedBytes > 0 && history?.completeUntil !== undefined;
-    if (archive === undefined || history === undefined || !isCurrent || !this.#isDue(history)) return;
+    if (archive === undefined || history === undefined || !isCurrent) return;
+    await this.forecast.update(archive.fingerprint, this.#newest);
+    // After a failure, the round continues even if the load has dropped, so that it clears the alarm.
+    if (!this.#isDue(history) && !alarms.all().some(({ kind }) => kind === 'baseFailing')) return;
     // A restore point or another follower may have taken a base meanwhile.
     const known = await findUsableBase(
       new RecordArchive(this.#deps.repository, archive.fingerprint),
       history,
     );
     if (known !== undefined) this.#newest = { history: history.number, id: known.id, at: known.at };
+    await this.forecast.update(archive.fingerprint, this.#newest);
     const base = this.#isDue(history)
       ? await takeContinuedBase(
           { ...this.#deps, signal },
@@ -103,8 +112,12 @@ export class BaseKeeper {
           (at) => this.#awaitArchive(at, signal),
         )
       : undefined;
-    if (base !== undefined) this.#newest = { history: history.number, id: base.id, at: base.at };
-    if (base !== undefined) this.#mustReplace = false;
+    if (base !== undefined) {
+      this.#newest = { history: history.number, id: base.id, at: base.at };
+      this.#mustReplace = false;
+      await this.forecast.update(archive.fingerprint, this.#newest);
+      this.forecast.restAfterBase();
+    }
     alarms.clear(null, 'baseFailing', 'archiveGap');
     const deleted = await this.#pruner.prune(archive.fingerprint, async (cluster) => {
       this.#keepMs = await this.#schedule.keepMs(cluster);
@@ -116,7 +129,7 @@ export class BaseKeeper {
 
   #isDue({ number }: History): boolean {
     const newest = this.#newest;
-    if (this.#mustReplace) return true;
+    if (this.#mustReplace || this.forecast.needsBase()) return true;
     return (
       newest?.history !== number || Math.abs(this.#deps.clock.now() - newest.at) >= this.#schedule.everyMs
     );

@@ -23,12 +23,15 @@ export class DataFollower implements BackupFollower {
 
   status(): FollowStatus {
     this.#records.checkLag();
+    this.#bases.forecast.checkObjective();
+    const restore = this.#bases.forecast.status;
     const status = this.#registers.status();
     const baseAt = this.#bases.newest?.at;
     return {
       ...status,
       isBackedUp: status.isBackedUp && baseAt !== undefined,
       records: { ...this.#records.status, ...(baseAt !== undefined && { baseAt }) },
+      ...(restore && { restore }),
     };
   }
 
@@ -41,6 +44,7 @@ export class DataFollower implements BackupFollower {
     if (signal.aborted) stop();
     const check = async (): Promise<void> => {
       this.#records.checkLag();
+      this.#bases.forecast.checkObjective();
       await checked();
     };
     const tasks = [

@@ -23,7 +23,7 @@ interface FollowSetsDeps extends SetBackupDeps, Pick<TaskDeps, 'clock' | 'emit'>
 const UNCACHED_CHECK_MS = 4_000;
 
 /** Everything is backed up despite these alarms. */
-const HARMLESS: readonly AlarmKind[] = ['repositoryUnsafe', 'rolledBack', 'clockSkew'];
+const HARMLESS: readonly AlarmKind[] = ['repositoryUnsafe', 'rolledBack', 'clockSkew', 'restoreTooSlow'];
 
 /** The alarms that concurrent tasks raise. They do not trigger another backup of the registers. */
 const OF_OTHER_TASKS: readonly AlarmKind[] = [

@@ -128,7 +128,12 @@ export const ARCHIVE_CHECKS: Checks = {
   RESTORE_POINT_DAMAGED: (state) => findShared(state, 'RESTORE_POINT_DAMAGED'),
   TEST_RESTORE_FAILED: (state) => findShared(state, 'TEST_RESTORE_FAILED'),
   TEST_RESTORE_OVERDUE: (state) => findShared(state, 'TEST_RESTORE_OVERDUE'),
-  RESTORE_TOO_SLOW: ({ restoreTime }) => findSlowRestore(restoreTime),
+  RESTORE_TOO_SLOW: (state) => {
+    const found = findSlowRestore(state.restoreTime);
+    const { freshBaseMs, objectiveMs } = state.restoreTime ?? {};
+    const isReachable = (freshBaseMs ?? Infinity) < (objectiveMs ?? 0);
+    return found && isReachable ? advise(state, found.message) : found;
+  },
 
   ARCHIVE_WITHOUT_BASE: (state) => {
     const newest = state.archive?.histories.at(-1);

@@ -49,7 +49,7 @@ test('assess warns only above the objective, and says whether a new base would h
   expect(await warn(1_000)).toContain('Even a new base');
 });
 
-test('tiny restores do not displace a large one, and the last one written counts despite its date', async () => {
+test('tiny restores do not displace a large one, and the last counts despite its date', async () => {
   const repository = new MemoryRepository();
   await addMeasurement(repository, 7n, LARGE);
   for (let at = 50; at >= 5; at -= 1) await addMeasurement(repository, 7n, { ...TINY, at });

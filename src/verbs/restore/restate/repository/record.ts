@@ -9,8 +9,8 @@ import type { Reporter } from '../../../../system/ports.ts';
 import type { RestoreClusterPlan } from './plan.ts';
 
 /**
- * The only writes of a restore to the repository. A recovery account often may only read it, so a failure
- * here does not stop the restore. The functions return whether the repository was written.
+ * The steps of a restore that write to the repository. A recovery account often may only read it, so a
+ * failure here does not stop the restore. The functions return whether the repository was written.
  */
 
 interface Recording extends RestateContext {
