@@ -1,3 +1,5 @@
+import { sumBy } from '../../../core/compare.ts';
+
 /**
  * Bilrost, the encoding of Restate's node-to-node messages and record headers. It resembles protobuf, with
  * two differences: a field's key holds the distance from the previous tag, and every number has exactly one
@@ -12,7 +14,7 @@ const EMPTY = new Uint8Array();
 /** A number is written as a varint. Fields must be listed in ascending order of their tags. */
 export type Field = readonly [
   tag: number,
-  value: bigint | number | Uint8Array | { readonly fixed32: number },
+  value: bigint | number | Uint8Array | { readonly fixed32: number } | { readonly message: readonly Field[] },
 ];
 
 export function encodeVarint(value: bigint): Uint8Array {
@@ -34,19 +36,27 @@ export function lengthPrefixed(bytes: Uint8Array): Uint8Array {
  * its value is zero.
  */
 export function encodeMessage(fields: readonly Field[]): Uint8Array {
-  let previous = 0;
-  const parts = fields.flatMap(([tag, value]) => {
-    const [wire, bytes] = encodeValue(value);
-    const key = encodeVarint(BigInt((tag - previous) * 4 + wire));
-    previous = tag;
-    return [key, bytes];
-  });
-  return Buffer.concat(parts);
+  return Buffer.concat(encodeFields(fields));
 }
 
-function encodeValue(value: Field[1]): [wire: number, bytes: Uint8Array] {
-  if (value instanceof Uint8Array) return [WIRE.bytes, lengthPrefixed(value)];
+/** Returns the pieces of a message, so that nested bytes are copied only once. */
+function encodeFields(fields: readonly Field[]): Uint8Array[] {
+  let previous = 0;
+  return fields.flatMap(([tag, value]) => {
+    const [wire, ...pieces] = encodeValue(value);
+    const key = encodeVarint(BigInt((tag - previous) * 4 + wire));
+    previous = tag;
+    return [key, ...pieces];
+  });
+}
+
+function encodeValue(value: Field[1]): [wire: number, ...pieces: Uint8Array[]] {
+  if (value instanceof Uint8Array) return [WIRE.bytes, encodeVarint(BigInt(value.length)), value];
   if (typeof value !== 'object') return [WIRE.varint, encodeVarint(BigInt(value))];
+  if ('message' in value) {
+    const pieces = encodeFields(value.message);
+    return [WIRE.bytes, encodeVarint(BigInt(sumBy(pieces, ({ length }) => length))), ...pieces];
+  }
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32LE(value.fixed32);
   return [WIRE.fixed32, bytes];

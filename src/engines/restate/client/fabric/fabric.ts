@@ -106,7 +106,7 @@ export class Fabric implements RecordAccess {
       [1, requestHeader(loglet.logletId, firstOffset)],
       [4, firstOffset],
       [5, encodeSequencer(loglet)],
-      [7, encodeMessage([[0, encodeStoredRecords(records)]])],
+      [7, { message: [[0, encodeStoredRecords(records)]] }],
     ]);
     const call = {
       service: SERVICE.logServerData,

@@ -2,12 +2,13 @@ import { z } from 'zod';
 import { sameCommand } from '../../../../cli/typed.ts';
 import { replaceFingerprint } from '../../../../config/fingerprint.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
+import { sumBy } from '../../../../core/compare.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { causeOf, DrError } from '../../../../core/errors.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import { restateDeps } from '../../../../engines/connection.ts';
-import { findTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
+import { findTail, type LogTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
 import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
 import {
   awaitMembers,
@@ -15,6 +16,7 @@ import {
   writeChains,
   writePartitions,
 } from '../../../../engines/restate/restore/registers.ts';
+import { followReplay } from '../../../../engines/restate/restore/replay.ts';
 import {
   publishSnapshots,
   type Staging,
@@ -170,8 +172,7 @@ function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restoring, Res
       tails.from({
         name: 'verify',
         describe: 'Call every partition as a client does, until it has applied its log and answers.',
-        run: (input: Restoring) =>
-          Promise.all(plan.logs.map((log) => findTail(input, log, patienceFor(plan)))),
+        run: verify,
       }),
       plan.verdict === 'unproven' &&
         application.from({
@@ -217,6 +218,16 @@ export function patienceFor({ logs }: Pick<RestoreClusterPlan, 'logs'>): number 
     (sum, { from, end, snapshotBytes }) => sum + Number(end - from) + snapshotBytes / 5_000,
     TAIL_MS,
   );
+}
+
+const STALLED_MS = 15_000;
+
+async function verify(input: Restoring): Promise<LogTail[]> {
+  const { plan } = input;
+  // A partition shows no progress while its node downloads the snapshot, typically at 50 MB/s or more.
+  const downloadMs = sumBy(plan.logs, ({ snapshotBytes }) => snapshotBytes / 50_000);
+  await followReplay(input, plan.logs, STALLED_MS + downloadMs);
+  return await Promise.all(plan.logs.map((log) => findTail(input, log, patienceFor(plan))));
 }
 
 async function lookAgain(input: Restoring): Promise<void> {

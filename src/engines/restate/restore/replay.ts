@@ -1,0 +1,48 @@
+import { sumBy } from '../../../core/compare.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { withProgress } from '../../../system/progress.ts';
+import type { RestateContext } from '../observe/observe.ts';
+import type { Progress } from './source.ts';
+
+interface ReplayedLog {
+  readonly logId: LogId;
+  readonly from: bigint;
+  readonly end: bigint;
+}
+
+/** Each query takes CPU time from the replay, so queries are frequent only when its end is near. */
+const POLL = { leastMs: 250, mostMs: 2_000 };
+
+/**
+ * Reports the progress of the partitions until each has applied its restored records on some node, or none
+ * has advanced for `stalledMs`. It proves nothing: the caller must still check that the partitions answer.
+ */
+export async function followReplay(
+  context: RestateContext & Progress,
+  logs: readonly ReplayedLog[],
+  stalledMs: number,
+): Promise<void> {
+  const { deps, clock } = context;
+  const total = sumBy(logs, ({ from, end }) => Number(end - from));
+  await withProgress(context, { title: 'applying the records', total, unit: 'records' }, async (advance) => {
+    let [done, idleMs, sleptMs] = [0, 0, 0];
+    while (idleMs <= stalledMs) {
+      const askedAt = clock.now();
+      const replicas = (await ignorePortError(() => deps.cluster.replicas())) ?? [];
+      const counts = logs.map(({ logId, from, end }) => {
+        const own = replicas.filter(({ partitionId }) => partitionId === Number(logId));
+        const next = Math.max(0, ...own.map(({ appliedLsn }) => Number(appliedLsn) + 1));
+        return { applied: Math.min(next, Number(end)) - Number(from), isDone: next >= end };
+      });
+      const gained = Math.max(0, sumBy(counts, ({ applied }) => Math.max(0, applied)) - done);
+      advance(gained);
+      done += gained;
+      if (counts.every(({ isDone }) => isDone)) return;
+      idleMs = gained > 0 ? 0 : idleMs + sleptMs + Math.max(0, clock.now() - askedAt);
+      const wantedMs = gained > 0 ? (sleptMs * (total - done)) / gained / 2 : idleMs / 10;
+      sleptMs = Math.min(POLL.mostMs, Math.max(POLL.leastMs, wantedMs));
+      await clock.sleep(sleptMs);
+    }
+  });
+}
