@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { sha256 } from '../../../src/core/canonical.ts';
 import { findDamage } from '../../../src/repository/checks/content.ts';
 import { encodeRecordObject, readRecordObject } from '../../../src/repository/restate/records/format.ts';
 import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
@@ -162,4 +163,22 @@ test('only one writer can begin a history, and a writer refuses records that lea
   await expect(writer.append([run], { logs: [{ logId: 0, from: 1n, next: 39n }] })).rejects.toThrow(
     RangeError,
   );
+});
+
+test('reads every range of a chunk that is decoded in several slices', async () => {
+  const archive = new RecordArchive(new MemoryRepository(), 7n);
+  const writer = (await archive.begin(emptyHistory(), 'a')) as HistoryWriter;
+  const records = [10, 600_000, 600_000, 0, 1_200_000, 10].map((size, index) => ({
+    ...sampleRecord(0, BigInt(index + 1)),
+    body: Buffer.alloc(size, randomBytes(10_000)),
+  }));
+  await writer.append([encodeRun(0, records)], { logs: [{ logId: 0, from: 1n, next: 7n }] });
+  await writer.compact();
+  const reader = await archive.open(1);
+  const describe = ({ lsn, body }) => `${lsn} ${sha256(body)}`;
+  for (let from = 0; from < records.length; from += 1)
+    for (let to = from; to <= records.length; to += 1) {
+      const read = await readAll(reader, 0, { from: BigInt(from + 1), to: BigInt(to + 1) });
+      expect(read.map(describe)).toEqual(records.slice(from, to).map(describe));
+    }
 });

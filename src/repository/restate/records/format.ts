@@ -216,11 +216,20 @@ function describeContent(key: string, deflated: Uint8Array): Decoded<RecordObjec
   return { ok: true, value: { runs, ...(head.progress && { progress: head.progress }) } };
 }
 
+/** With a buffer of this size, zlib inflates the content in one step, and need not join any pieces. */
+function guessContentSize(deflated: Uint8Array): number {
+  const start = inflateRawSync(deflated.subarray(0, 1024), { finishFlush: constants.Z_SYNC_FLUSH });
+  const headEnd = start.length < LENGTH_BYTES ? Infinity : LENGTH_BYTES + start.readUInt32BE(0);
+  if (start.length < headEnd) return INFLATE.chunkSize;
+  const size = headEnd + sumBy(parseHead(start).runs, ({ sizeBytes }) => sizeBytes);
+  return Math.min(size + constants.Z_MIN_CHUNK, INFLATE.maxOutputLength);
+}
+
 async function inflateContent(key: string, deflated: Uint8Array): Promise<Decoded<RecordObject>> {
   const content =
     deflated.length < INLINE_DEFLATED_BYTES
       ? inflateRawSync(deflated)
-      : await promisify(inflateRaw)(deflated, INFLATE);
+      : await promisify(inflateRaw)(deflated, { ...INFLATE, chunkSize: guessContentSize(deflated) });
   let at = LENGTH_BYTES + content.readUInt32BE(0);
   const head = parseHead(content);
   if (head.key !== key) return MISPLACED;

@@ -7,7 +7,7 @@ import { listed, type Repository } from '../../repository.ts';
 import { type ArchiveProblem, readRecordObject } from './format.ts';
 import { type ChunkRef, type HistoryKeys, parseChunkKey, type TimedSpan } from './keys.ts';
 import type { LoadedHistory } from './load.ts';
-import { decodeRun, joinSpans, type Run } from './runs.ts';
+import { decodeRun, joinSpans, type Run, type RunSlice, sliceRun } from './runs.ts';
 
 /** Thrown when a record that was asked for cannot be read. */
 export class ArchiveDamage extends PortError {
@@ -30,6 +30,8 @@ export interface LogCoverage {
 type Piece = ChunkRef | Run;
 
 const PARALLEL_CHECKS = 4;
+/** Records are decoded only when their slice is due, because long-lived ones are costly to collect. */
+const SLICE_BYTES = 1024 * 1024;
 
 /** Reads one history as it was when it was opened. A follower may keep writing and compacting it. */
 export class HistoryReader {
@@ -75,24 +77,27 @@ export class HistoryReader {
   }
 
   /**
-   * Yields the records [from, to) in order, one verified object at a time, and downloads the next object
-   * meanwhile. Throws `ArchiveDamage` at the first record that cannot be read.
+   * Yields the records [from, to) in order, from verified objects, and downloads the next object meanwhile.
+   * Throws `ArchiveDamage` at the first record that cannot be read.
    */
   async *read(logId: number, { from, to }: Span): AsyncIterable<readonly ArchivedRecord[]> {
     let pending = from < to ? this.#readAt(logId, { from, to }) : undefined;
-    while (pending !== undefined) {
-      const records: readonly ArchivedRecord[] = await pending;
-      const next = (records.at(-1)?.lsn ?? to) + 1n;
+    for (let next = from; pending !== undefined; ) {
+      const slices: readonly RunSlice[] = await pending;
+      const start = next;
+      next = slices.at(-1)?.to ?? to;
       pending = next < to ? this.#readAt(logId, { from: next, to }) : undefined;
       // The caller may stop before it needs the next object.
       pending?.catch(() => {});
-      yield records;
+      for (const slice of slices)
+        yield decodeRun(slice).slice(Math.max(0, Number(start - slice.from)), Number(to - slice.from));
     }
   }
 
   /** Returns the creation time of one record, in nanoseconds. Throws `ArchiveDamage` if it cannot be read. */
   async readCreationTime(logId: number, lsn: bigint): Promise<bigint | undefined> {
-    return (await this.#readAt(logId, { from: lsn, to: lsn + 1n }))[0]?.createdAt;
+    for await (const [record] of this.read(logId, { from: lsn, to: lsn + 1n })) return record?.createdAt;
+    return undefined;
   }
 
   /**
@@ -161,31 +166,31 @@ export class HistoryReader {
   }
 
   /**
-   * Returns at least the record at `from`. If an object is damaged, another one with the same record is
-   * tried.
+   * Returns at least the slice with the record at `from`. If an object is damaged, another one with the same
+   * record is tried.
    */
-  async #readAt(logId: number, { from, to }: Span): Promise<readonly ArchivedRecord[]> {
+  async #readAt(logId: number, { from, to }: Span): Promise<readonly RunSlice[]> {
     const pieces = await this.#listPieces(logId);
     let damage: ArchiveProblem | undefined;
     const holding = pieces.filter((piece) => piece.from <= from && from < piece.to);
     for (const piece of holding.sort((a, b) => ascending(b.to, a.to))) {
       const found = await this.#load(logId, piece);
-      if (!('problem' in found)) return found.slice(Number(from - piece.from), Number(to - piece.from));
+      if (!('problem' in found)) return found.filter((slice) => slice.to > from && slice.from < to);
       damage ??= found;
     }
     const resumesAt = pieces.find((piece) => piece.from > from)?.from ?? to;
     throw new ArchiveDamage(damage ?? this.#missing(logId, { from, to: resumesAt }));
   }
 
-  async #load(logId: number, piece: Piece): Promise<ArchivedRecord[] | ArchiveProblem> {
-    if (!('key' in piece)) return decodeRun(piece);
+  async #load(logId: number, piece: Piece): Promise<RunSlice[] | ArchiveProblem> {
+    if (!('key' in piece)) return sliceRun(piece, SLICE_BYTES);
     const { key, from, to } = piece;
     const records = { logId, from, to };
     const found = await readRecordObject(this.#repository, key);
     if (found === undefined) return { key, state: 'missing', problem: 'It no longer exists.', records };
     if (!found.ok) return { key, state: 'damaged', problem: found.problem, records };
     const [run] = found.value.runs;
-    if (run?.logId === logId && run.from === from && run.to === to) return decodeRun(run);
+    if (run?.logId === logId && run.from === from && run.to === to) return sliceRun(run, SLICE_BYTES);
     return { key, state: 'damaged', problem: 'It does not hold the records that its key states.', records };
   }
 

@@ -36,7 +36,7 @@ export function encodeRun(logId: number, records: readonly ArchivedRecord[]): Ru
 }
 
 /** Throws `RangeError` unless the bytes hold exactly the run's records. */
-export function decodeRun({ from, to, bytes }: Run): ArchivedRecord[] {
+export function decodeRun({ from, to, bytes }: RunSlice): ArchivedRecord[] {
   const records: ArchivedRecord[] = [];
   let at = 0;
   for (let lsn = from; lsn < to; lsn += 1n) {
@@ -49,6 +49,29 @@ export function decodeRun({ from, to, bytes }: Run): ArchivedRecord[] {
   }
   if (at !== bytes.length) throw new RangeError('its records do not have the stated length');
   return records;
+}
+
+export type RunSlice = Pick<Run, 'from' | 'to' | 'bytes'>;
+
+/**
+ * Splits a run into slices of at most `mostBytes`, without decoding or copying its records. A larger record
+ * is alone. Throws `RangeError` unless the bytes hold exactly the run's records.
+ */
+export function sliceRun({ from, to, bytes }: RunSlice, mostBytes: number): RunSlice[] {
+  const slices: RunSlice[] = [];
+  const count = Number(to - from);
+  let [first, start, at] = [from, 0, 0];
+  for (let index = 0; index < count; index += 1) {
+    const end = at + RECORD_HEAD_BYTES + bytes.readUInt32BE(at + 8) + bytes.readUInt32BE(at + 12);
+    if (at > start && end - start > mostBytes) {
+      const next = from + BigInt(index);
+      slices.push({ from: first, to: next, bytes: bytes.subarray(start, at) });
+      [first, start] = [next, at];
+    }
+    at = end;
+  }
+  if (at !== bytes.length) throw new RangeError('its records do not have the stated length');
+  return [...slices, { from: first, to, bytes: bytes.subarray(start) }];
 }
 
 /**
