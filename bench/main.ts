@@ -22,6 +22,7 @@ import { reconfigure } from './reconfigure.ts';
 import { restateArchive } from './restateArchive.ts';
 import { restateAssess } from './restateAssess.ts';
 import { restateLink } from './restateLink.ts';
+import { restateReplay } from './restateReplay.ts';
 import { restateRestore } from './restateRestore.ts';
 import { restateStandby } from './restateStandby.ts';
 import { restorePoint } from './restorePoint.ts';
@@ -57,6 +58,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   dataBackup,
   dataRestore,
   restateRestore,
+  restateReplay,
   restateStandby,
   signing,
   restateArchive,
