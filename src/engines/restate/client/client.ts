@@ -13,6 +13,7 @@ import type { AccessFailure } from '../../../core/evidence.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { Dialer, type DialerOptions, type Endpoint } from './dialer.ts';
 import { type Method, reflect } from './reflection.ts';
+import { UnaryReplies } from './unaryReply.ts';
 import { UncompressedReplies } from './uncompressedReplies.ts';
 
 export interface RestateClientOptions extends DialerOptions {
@@ -48,6 +49,7 @@ export class RestateClient {
   readonly dialer: Dialer;
   readonly #options: RestateClientOptions;
   readonly #clients = new Map<string, { readonly dialled: string; readonly client: Client }>();
+  readonly #replies = new UnaryReplies();
   readonly #offers = new Map<string, Promise<PackageDefinition>>();
 
   constructor(options: RestateClientOptions) {
@@ -76,21 +78,18 @@ export class RestateClient {
   ): Promise<Reply> {
     const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
     const channel = await this.channel(address);
-    return await new Promise<Reply>((resolve, reject) => {
-      const request = channel.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        call.request ?? {},
-        new UncompressedReplies(),
-        { deadline: this.#deadline(call.timeoutMs) },
-        (error, reply) => {
-          if (error !== null || reply === undefined) reject(translate(subjectOf(address, call), error));
-          else resolve(reply as Reply);
-        },
-      );
-      if (onHeaders !== undefined) request.on('metadata', onHeaders);
-    });
+    const stream = channel.makeServerStreamRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      call.request ?? {},
+      new UncompressedReplies(),
+      { deadline: this.#deadline(call.timeoutMs) },
+    );
+    if (onHeaders !== undefined) stream.on('metadata', onHeaders);
+    return (await this.#replies.read(stream).catch((error: unknown) => {
+      throw translate(subjectOf(address, call), error);
+    })) as Reply;
   }
 
   /** Collects all messages of a streamed reply. */
