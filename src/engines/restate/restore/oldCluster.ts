@@ -7,6 +7,7 @@ import { type Origin, readOrigin } from '../../../repository/restate/bases/origi
 import { parseNumberedKey } from '../../../repository/restate/records/keys.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { steadyClock } from '../../../system/ports.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { cachedNodes } from '../observe/identity.ts';
 import type { RestateContext, RestateDeps } from '../observe/observe.ts';
@@ -36,11 +37,10 @@ export interface Search {
   readonly since?: ArchiveMarks | Promise<ArchiveMarks> | undefined;
 }
 
-/**
- * A follower of idle logs writes every five seconds. Counting the polls keeps the result independent of all
- * clocks.
- */
+/** A follower of idle logs writes every five seconds. The wait does not depend on any time of day. */
 const WATCH = { polls: 8, everyMs: 1_000 };
+/** Planning a restore takes at least this long if the archive has had a follower. */
+export const WATCH_MS: number = WATCH.polls * WATCH.everyMs;
 
 export async function findClusterSigns(
   context: RestateContext,
@@ -157,10 +157,12 @@ async function watchArchive(
   let mark = await readMark(archive);
   if (mark === earlier) return { mark, isGrowing: false };
   let changes = earlier === undefined ? 0 : 1;
-  for (let polls = 0; polls < WATCH.polls && changes < 2; polls += 1) {
-    await clock.sleep(WATCH.everyMs, signal);
+  const steady = steadyClock(clock);
+  let markedAt = steady.now();
+  for (let polls = 1; polls <= WATCH.polls && changes < 2; polls += 1) {
+    await steady.sleep(Math.max(0, markedAt + polls * WATCH.everyMs - steady.now()), signal);
     const current = await readMark(archive);
-    if (current !== mark) [mark, changes, polls] = [current, changes + 1, -1];
+    if (current !== mark) [mark, markedAt, changes, polls] = [current, steady.now(), changes + 1, 0];
   }
   return { mark, isGrowing: changes === 2 };
 }
