@@ -99,4 +99,26 @@ describeWith('s3', 'without any copy of a volume', () => {
       findings: expect.not.arrayContaining(tooSlow),
     });
   });
+
+  test('after an interrupted restore, the nodes accept the same moment but no other', async () => {
+    sandbox = await upWithSnapshots({ inBucket: false });
+    const { cli } = sandbox;
+    const load = sandbox.startLoad({ isPaced: false });
+    await sandbox.until(load, 5);
+    await cli.must(0, 'restore-point', 'create', '--name', 'early');
+    await sandbox.until(load, 5);
+    const point = await cli.json(0, 'restore-point', 'create', '--name', 'late');
+    await sandbox.stopLoad();
+    await replaceAllNodes(sandbox, ['x1']);
+    const until = Date.now();
+    await cli.must(0, 'restore', '--to', 'early', '--plan-out', cli.file('early.json'));
+
+    const afterStoring = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"store records"' } };
+    const restore = (to: string) => ['restore', '--to', to, '--apply', '--yes'];
+    expect((await cli.run(restore('late'), afterStoring)).signal).toBe('SIGKILL');
+    for (const command of [restore('early'), ['apply', cli.file('early.json'), '--yes']])
+      expect((await cli.must(4, ...command)).stderr).toContain('a part of another restore');
+    await cli.must(0, ...restore('late'));
+    await sandbox.check({ restorePoint: { at: point.at, until } });
+  });
 });

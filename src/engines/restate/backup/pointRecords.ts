@@ -110,11 +110,11 @@ function unreadable(logId: number, lsn: bigint): PortError {
  */
 export async function* readCopiedRecords(
   bases: Bases,
-  { logId, records = [] }: BaseLog,
+  { records = [] }: BaseLog,
 ): AsyncIterable<readonly ArchivedRecord[]> {
   for (const { from, to, digest } of records) {
     const chunk = await bases.readChunk(digest);
     const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-    yield decodeRun({ logId, from, to, bytes, oldest: 0n, newest: 0n });
+    yield decodeRun({ from, to, bytes });
   }
 }

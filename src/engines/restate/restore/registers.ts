@@ -14,16 +14,19 @@ import {
   RULES,
   SCHEMA,
 } from '../../../core/restate/values.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
 import { encodeEpoch, patchFeatures, registerValue } from '../format/encode.ts';
 import { identAt, pollNodes } from '../nodes/nodeControl.ts';
 import type { RestateContext } from '../observe/observe.ts';
 import { patchRegister } from '../registers/patch.ts';
+import { claimCluster } from './claim.ts';
 
 /** Turns empty nodes into a cluster with the partitions of an old one. Every function here is idempotent. */
 
 const RETRYING = { forMs: 120_000, everyMs: 100 };
+const EPOCHS_AT_A_TIME = 16;
 /** Any replication that the restored cluster will not have. See `announce`. */
 const PLACEHOLDER = { node: 99 };
 
@@ -36,17 +39,21 @@ async function readNodes({ deps }: RestateContext): Promise<NodesConfiguration> 
   });
 }
 
+interface Provisioning {
+  readonly address: string;
+  readonly old: FoundSet;
+  readonly plannedAt: number;
+  /** See `claimCluster`. */
+  readonly claim?: string;
+}
+
 /**
  * Provisions a cluster without partitions, gives it the old features and deployments, and returns its new
  * fingerprint. The features decide which partition owns an idempotency key.
  */
 export async function provisionEmpty(
   context: RestateContext,
-  {
-    address,
-    old,
-    plannedAt,
-  }: { readonly address: string; readonly old: FoundSet; readonly plannedAt: number },
+  { address, old, plannedAt, claim }: Provisioning,
 ): Promise<bigint> {
   const { deps, clock } = context;
   await retry(clock, RETRYING, () => deps.cluster.provision(address, PLACEHOLDER), isWorthRetrying);
@@ -59,6 +66,7 @@ export async function provisionEmpty(
         'Something else has provisioned the new nodes, with partitions of their own. No data was restored.',
       hint: `${PROVISIONING_ADVICE} Then start the nodes with empty data directories, and plan again.`,
     });
+  if (claim !== undefined) await claimCluster(context, claim);
   // A node fetches the deployments when it joins, and only every ten seconds after that, so they are written
   // first.
   await writeServices(context, old, plannedAt);
@@ -142,13 +150,13 @@ export interface Layout {
  */
 export async function writeChains(context: RestateContext, layout: Layout, freeze?: string): Promise<void> {
   const { old, placement } = layout;
-  for (const epoch of placement.epochs) {
+  await TaskPool.each(placement.epochs, EPOCHS_AT_A_TIME, async (epoch) => {
     const bytes = encodeEpoch(
       { ...epoch, ...(freeze !== undefined && { freeze }) },
       BigInt(context.clock.now()),
     );
     await raise(context, `${EPOCH_PREFIX}${epoch.partitionId}`, { version: epoch.version, bytes });
-  }
+  });
   const base = old.registers.get(CHAINS);
   if (base === undefined) throw new Error(`${old.name} has no ${CHAINS}`);
   const logs = new Map([...placement.loglets].map(([logId, loglet]) => [logId, [loglet]]));

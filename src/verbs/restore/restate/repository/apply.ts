@@ -50,6 +50,7 @@ import {
   type RestoredCluster,
 } from './plan.ts';
 import { backUp, recordOrigin, recordUnlisted } from './record.ts';
+import { digestContent } from './target.ts';
 import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
 interface Restoring extends Loading {
@@ -244,7 +245,9 @@ async function copySnapshots(input: Restoring): Promise<void> {
 async function provision(input: Restoring): Promise<string> {
   const { plan, old } = input;
   const address = plan.nodes[0]?.address ?? '';
-  return String(await provisionEmpty(input, { address, old, plannedAt: plan.plannedAt }));
+  return String(
+    await provisionEmpty(input, { address, old, plannedAt: plan.plannedAt, claim: digestContent(plan) }),
+  );
 }
 
 async function awaitNodes(input: Restoring): Promise<Members> {

@@ -8,7 +8,7 @@ import { findClusterSigns, type Search } from '../../../../engines/restate/resto
 import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
 import { withDestination } from './destination.ts';
 import { findObstacles, listCandidates, type RestoreClusterPlan } from './plan.ts';
-import { observeNodes } from './target.ts';
+import { digestContent, observeNodes } from './target.ts';
 
 /**
  * The conditions of a plan that a run checks again, because the plan may have been saved or the run resumed.
@@ -34,7 +34,7 @@ export function describeSearch(
 
 export async function assertStillEmpty({ deps, old, plan }: Checking): Promise<void> {
   const use = { old, isCopy: plan.copy !== undefined };
-  const target = await withDestination(deps, await observeNodes(deps, old), use);
+  const target = await withDestination(deps, await observeNodes(deps, old, digestContent(plan)), use);
   const obstacles = [
     ...findObstacles(target, deps.name),
     ...findIncompatibilities(readRequirements(old), listCandidates(target)),

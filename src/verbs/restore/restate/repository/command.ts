@@ -25,7 +25,7 @@ import {
   selectPoint,
   selectTime,
 } from './select.ts';
-import { observeNodes } from './target.ts';
+import { digestContent, observeNodes } from './target.ts';
 
 /**
  * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from`
@@ -125,7 +125,9 @@ export async function restoreFromRepository(
   const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
     const cluster = { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name };
     const copy = copyRequest && resolveMapping(old, copyRequest);
-    const observed = await observeNodes(deps, old);
+    const plannedAt = Math.floor(app.clock.now() / 1_000);
+    const content = digestContent({ ...selection, plannedAt, ...(copy && { copy }) });
+    const observed = await observeNodes(deps, old, content);
     const empty = observed.nodes.filter(({ state }) => state === 'empty');
     const search = describeSearch({ cluster, source: selection.source }, old, empty);
     const life = copy ? undefined : await findClusterSigns(context, { ...search, since });
@@ -134,7 +136,6 @@ export async function restoreFromRepository(
     const testsWriting = options.text('planOut') === undefined && !life?.signs.length;
     const use = { old, isCopy: copy !== undefined, testsWriting };
     const target = await withDestination(deps, observed, use);
-    const plannedAt = Math.floor(app.clock.now() / 1_000);
     const plan = planRestoreCluster(selection, target, {
       cluster,
       plannedAt,

@@ -1,3 +1,4 @@
+import { digestOf } from '../../../../core/canonical.ts';
 import { attempt, DrError, ignorePortError, isPortError } from '../../../../core/errors.ts';
 import type { NodeEvidence } from '../../../../core/restate/evidence.ts';
 import { makeLogletId, showsExistence } from '../../../../core/restate/loglets.ts';
@@ -12,15 +13,29 @@ import {
   type RestateDeps,
 } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
-import type { Target, TargetNode } from './plan.ts';
+import { CLAIMED_BY_ANOTHER, readClaim } from '../../../../engines/restate/restore/claim.ts';
+import type { RestoreClusterPlan, Target, TargetNode } from './plan.ts';
 
-/** Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing. */
-export async function observeNodes(deps: RestateDeps, old: FoundSet): Promise<Target> {
+type Content = Pick<RestoreClusterPlan, 'source' | 'logs' | 'copy' | 'plannedAt'>;
+
+/** Equal for two plans that store the same records, deployments and rules. */
+export function digestContent({ source, logs, copy, plannedAt }: Content): string {
+  const { repository: _, ...data } = source;
+  // The probes that follow the fillers are named after the time of planning.
+  const hasProbes = logs.some(({ fillers }) => fillers !== undefined);
+  return digestOf({ data, logs, ...(copy && { copy }), ...(hasProbes && { plannedAt }) });
+}
+
+/**
+ * Observes the nodes onto which the cluster with the registers `old` would be restored. Changes nothing.
+ * `content` is the `digestContent` of that restore.
+ */
+export async function observeNodes(deps: RestateDeps, old: FoundSet, content?: string): Promise<Target> {
   const { cluster } = deps;
   const observed = await observeAllNodes(deps);
   const store = await attempt(() => cluster.registers.readAll());
   const stored = isPortError(store) ? undefined : decodeSet('store', 'the store', store).set;
-  // An interrupted restore leaves a cluster that has neither logs nor partitions. It holds no data.
+  // An interrupted restore leaves a cluster that has neither logs nor partitions.
   const isUsed = (stored?.table?.partitions.length ?? 0) + (stored?.chains?.logs.size ?? 0) > 0;
   const isBare = stored?.nodes !== undefined && !isUsed;
   const nodes = await Promise.all(observed.map((node) => classify(deps, node, { old, isBare })));
@@ -30,7 +45,23 @@ export async function observeNodes(deps: RestateDeps, old: FoundSet): Promise<Ta
     : kind === 'etcd' && isPortError(store)
       ? [`The etcd is unreachable (${store.message}). Start an empty one.`]
       : [];
+  if (isBare && (await holdsOtherRestore(deps, { nodes, old, content }))) problems.push(CLAIMED_BY_ANOTHER);
   return { nodes, problems };
+}
+
+/** The restores of earlier releases left no claim, so their records are looked for too. */
+async function holdsOtherRestore(
+  deps: RestateDeps,
+  {
+    nodes,
+    old,
+    content,
+  }: Pick<Target, 'nodes'> & { readonly old: FoundSet; readonly content: string | undefined },
+): Promise<boolean> {
+  const claim = await readClaim(deps.cluster);
+  if (claim !== undefined) return claim !== content;
+  const logServers = nodes.filter(({ roles }) => roles?.includes('log-server'));
+  return (await Promise.all(logServers.map(({ address }) => hasLoglets(deps, address, old)))).includes(true);
 }
 
 async function classify(

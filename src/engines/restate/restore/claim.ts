@@ -1,0 +1,31 @@
+import { DrError } from '../../../core/errors.ts';
+import { retry } from '../../../system/retry.ts';
+import type { RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../observe/observe.ts';
+
+/**
+ * An interrupted restore leaves records, deployments and rules that no later restore can replace. A restore
+ * therefore claims the new cluster with the digest of its content, in a register that Restate never reads.
+ * Only a restore of the same content may continue there.
+ */
+const CLAIM = 'vlog_dr_restore';
+const RETRYING = { forMs: 60_000, everyMs: 100 };
+
+export const CLAIMED_BY_ANOTHER: string =
+  'The nodes hold a part of another restore, which was interrupted. Resume that run ' +
+  '(`vlog-dr runs list`), or start the nodes with empty data directories and an empty metadata store.';
+
+export async function readClaim({ registers }: RestateCluster): Promise<string | undefined> {
+  const value = await registers.get(CLAIM);
+  return value && new TextDecoder().decode(value.bytes);
+}
+
+/** Idempotent. Throws if another restore has claimed the cluster. */
+export async function claimCluster({ deps, clock }: RestateContext, digest: string): Promise<void> {
+  const claim = await retry(clock, RETRYING, async () => {
+    const value = { version: 1, bytes: Buffer.from(digest) };
+    const { outcome } = await deps.cluster.registers.compareAndSet(CLAIM, undefined, value);
+    return outcome === 'installed' ? digest : await readClaim(deps.cluster);
+  });
+  if (claim !== digest) throw new DrError('E_PLAN_OUT_OF_DATE', { message: CLAIMED_BY_ANOTHER });
+}
