@@ -15,8 +15,8 @@ export interface RestoreRates {
 
 /** These apply to each part that no restore of the cluster has measured. */
 export const BUILT_IN_RATES: RestoreRates = {
-  fixedMs: 4_000,
-  bytesPerSecond: 80_000_000,
+  fixedMs: 10_000,
+  bytesPerSecond: 100_000_000,
   recordsPerSecond: 20_000,
 };
 

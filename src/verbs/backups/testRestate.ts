@@ -36,14 +36,15 @@ export async function testRestate(
   const timer = new RestoreTimer(connection);
   const load = preparePastNode(app, connection);
   const request = { wanted, nearestProven: false };
-  const { selection, node } = await restoreReadingOnce(connection, request, async (selected) => ({
+  const { selection, watchMs, node } = await restoreReadingOnce(connection, request, async (selected) => ({
     selection: selected.selection,
+    watchMs: timer.remainingWatchMs,
     node: await load(selected.selection),
   }));
   const problems = [...node.problems];
   if (problems.length === 0 && selection.warnings.length === 0) {
     const { fingerprint = BigInt(selection.source.fingerprint) } = connection.config.cluster;
-    await timer.store(fingerprint, selection, { source: 'test', durationMs: timer.elapsedMs });
+    await timer.store(fingerprint, selection, { source: 'test', durationMs: timer.elapsedMs + watchMs });
   }
   const env = { RESTATE_ADMIN_URL: node.adminUrl, RESTORED_AT: formatTime(selection.at) };
   if (problems.length === 0) problems.push(...(await runCheck(app, check, env)));

@@ -99,8 +99,8 @@ async function restore({ copy = false, exit = 0, isReadOnly = false, plans = 1, 
   return await readMeasurements(world.repository, 7n);
 }
 
-test('a measurement leaves out the prompt and the later steps', async () => {
-  expect(await restore({})).toMatchObject([{ durationMs: 3_000, records: 4, snapshotBytes: 3 }]);
+test('a measurement counts 8 s for planning, and leaves out the prompt and the later steps', async () => {
+  expect(await restore({})).toMatchObject([{ durationMs: 10_000, records: 4, snapshotBytes: 3 }]);
 });
 
 test.each([{ copy: true }, { exit: 3 }, { isReadOnly: true }, { plans: 2 }, { jumpMs: 9_000 }])(

@@ -4,6 +4,7 @@ import { causeOf, isFailure } from '../../../../core/errors.ts';
 import type { RestoreMeasurement } from '../../../../core/restate/restoreTime.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
+import { WATCH_MS } from '../../../../engines/restate/restore/oldCluster.ts';
 import type { PlanKind } from '../../../../plans/flow.ts';
 import { addMeasurement } from '../../../../repository/restate/bases/measurements.ts';
 import { type Clock, steadyClock } from '../../../../system/ports.ts';
@@ -31,6 +32,14 @@ export class RestoreTimer {
   }
 
   /**
+   * At the end of planning, how much longer a restore after a disaster would still watch the follower's
+   * archive. A test restore does not watch it, so a measurement must add this time.
+   */
+  get remainingWatchMs(): number {
+    return Math.max(0, WATCH_MS - this.elapsedMs);
+  }
+
+  /**
    * Returns a kind whose `apply` is timed. The wait for a confirmation lies between this call and `apply`,
    * and does not count. A saved plan or a resumed run never uses this kind, because its total is unknown.
    */
@@ -38,7 +47,7 @@ export class RestoreTimer {
     // A second plan follows an attempt that found damage, so its time is not that of one restore.
     if (this.#hasPlanned) return kind;
     this.#hasPlanned = true;
-    const planningMs = this.elapsedMs;
+    const planningMs = this.elapsedMs + this.remainingWatchMs;
     const apply: typeof kind.apply = async (plan, deps) => {
       const { clock } = this.#connection;
       const [appliedAt, beforeMs] = [clock.now(), this.elapsedMs];
