@@ -8,6 +8,7 @@ import {
   NODES,
   sameReplication,
 } from '../../../core/restate/values.ts';
+import type { Clock } from '../../../system/ports.ts';
 import type { ExtendRequest, RestateCluster } from '../cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { outdatedStore } from '../observe/observeLogs.ts';
@@ -65,14 +66,21 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
 }
 
 const TRIES = 5;
+const RETRY_MS = 1_000;
+/**
+ * Restate gives these answers before it writes the chain. The request has then ended, and has at most sealed
+ * the loglet, so it is safe to repeat. After a timeout, the first request could still add its segment.
+ */
+const TAIL_NOT_FOUND = /Insufficient nodes responded to GetLogletInfo|not determine a safe tail offset/;
 
 /**
  * Adds the requested segment after the segment with this index. Restate also extends a sealed log by itself,
  * and may win the race. Its segment is accepted if it has the requested nodeset and replication; otherwise
- * the log is sealed and extended again. Throws `PortError`.
+ * the log is sealed and extended again. The request is also repeated if too few nodes told Restate the tail.
+ * Throws `PortError`.
  */
 export async function extendBehind(
-  cluster: RestateCluster,
+  { cluster, clock }: { readonly cluster: RestateCluster; readonly clock: Clock },
   index: number,
   request: ExtendRequest,
 ): Promise<void> {
@@ -80,7 +88,10 @@ export async function extendBehind(
   for (let tries = 1; ; tries += 1) {
     const error = await attempt(() => cluster.sealAndExtend(request));
     if (!isPortError(error)) return;
+    const mayRetry = tries < TRIES && TAIL_NOT_FOUND.test(error.message);
+    if (mayRetry) await clock.sleep(RETRY_MS);
     const now = await readLastLoglet(cluster, request.logId);
+    if (mayRetry && now?.index === last) continue;
     if (now === undefined || now.index <= last) throw error;
     if (isAsAsked(now, request)) return;
     if (tries === TRIES) throw error;

@@ -51,7 +51,7 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
           'Add a new segment after it, ' +
           `on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
         run: ({ deps }) =>
-          extendBehind(deps.cluster, last.index, {
+          extendBehind(deps, last.index, {
             logId: Number(logId),
             replication: extension.replication,
             nodeset: extension.nodeset.map(toNodeId),

@@ -76,21 +76,50 @@ function quickCluster(itsOwn: readonly number[], turns: number) {
   return { cluster: cluster as unknown as RestateCluster, asked: () => asked };
 }
 
+const clock = { now: () => 0, sleep: async () => {} };
 const onAll = { logId: 0, replication: REPLICATION, nodeset: [3, 1, 2], sequencer: 1 };
 
 test('keeps a segment that Restate added first if it matches the request', async () => {
   const { cluster, asked } = quickCluster([1, 2, 3], 1);
-  await extendBehind(cluster, 3, onAll);
+  await extendBehind({ cluster, clock }, 3, onAll);
   expect(asked()).toBe(1);
 });
 
 test('seals and extends again if Restate added a segment on other nodes', async () => {
   const { cluster, asked } = quickCluster([1, 2], 2);
-  await extendBehind(cluster, 3, onAll);
+  await extendBehind({ cluster, clock }, 3, onAll);
   expect(asked()).toBe(3);
 });
 
 test('rethrows the error when the chain did not advance', async () => {
   const { cluster } = quickCluster([1, 2, 3], 1);
-  await expect(extendBehind(cluster, 4, onAll)).rejects.toThrow('does not match');
+  await expect(extendBehind({ cluster, clock }, 4, onAll)).rejects.toThrow('does not match');
+});
+
+/** Simulates a cluster that fails the first `turns` requests and leaves the chain unchanged. */
+function failingCluster(message: string, turns: number) {
+  let asked = 0;
+  const sealAndExtend = async () => {
+    asked += 1;
+    if (asked <= turns)
+      throw new PortError('outcomeUnknown', { subject: 'restate SealAndExtendChain', message });
+  };
+  return { cluster: { ...quickCluster([], 0).cluster, sealAndExtend }, asked: () => asked };
+}
+
+const NO_TAIL = 'Insufficient nodes responded to GetLogletInfo requests, we cannot determine tail status';
+
+test('retries if Restate could not find the tail of the sealed segment', async () => {
+  const { cluster, asked } = failingCluster(NO_TAIL, 2);
+  await extendBehind({ cluster, clock }, 3, onAll);
+  expect(asked()).toBe(3);
+});
+
+test.each([
+  ['gives up if Restate never finds the tail', NO_TAIL, 5],
+  ['does not repeat a request that may still be running', 'Deadline exceeded', 1],
+])('%s', async (_, message, tries) => {
+  const { cluster, asked } = failingCluster(message, Infinity);
+  await expect(extendBehind({ cluster, clock }, 3, onAll)).rejects.toThrow(message);
+  expect(asked()).toBe(tries);
 });
