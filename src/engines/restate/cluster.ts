@@ -44,6 +44,8 @@ export interface RecordBatch {
   readonly trimmedTo?: bigint;
   /** Whether the size limit ended the read. */
   readonly isFull?: boolean;
+  /** The reply exceeded `maxReplyBytes`, so the batch is empty and says nothing about the node's records. */
+  readonly isOversized?: boolean;
 }
 
 /**
@@ -64,6 +66,8 @@ export interface RecordAccess {
        * exceeds it is not returned either, provided that the log-server holds the previous record.
        */
       readonly previousBytes?: number;
+      /** A larger reply is discarded as it arrives. */
+      readonly maxReplyBytes?: number;
     },
   ): Promise<RecordBatch>;
   /**

@@ -1,5 +1,6 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Decoded } from '../../core/codec/chain.ts';
+import { withRoomFor } from '../../system/garbage.ts';
 import { decodeDataManifest } from '../native/data/format.ts';
 import { decodeLogDocument } from '../native/snapshots/format.ts';
 import { decodePart, digestSegments } from '../native/snapshots/parts.ts';
@@ -25,7 +26,11 @@ const READERS: readonly (readonly [key: RegExp, read: Read])[] = [
     /\.(chunk|entries)$/,
     decodeWith((value, key) => (sha256(value) === digestInKey(key) ? { ok: true, value } : MISMATCH)),
   ],
-  [/\.records$/, (repository, key) => readRecordObject(repository, key, () => false)],
+  // The key does not show whether the object holds a large record.
+  [
+    /\.records$/,
+    (repository, key) => withRoomFor(Infinity, () => readRecordObject(repository, key, () => false)),
+  ],
   [/^restore-points\/.*\.json$/, decodeWith(decodeRestorePoint)],
   [/^restate\/\d+\/sets\/.*\.json$/, decodeWith(decodeRegisterSet)],
   [/^restate-bases\/\d+\/bases\/.*\.json$/, decodeWith(decodeBase)],

@@ -1,9 +1,20 @@
-import { Decrypter, Encrypter, generateIdentity, identityToRecipient } from 'age-encryption';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  Decrypter,
+  Encrypter,
+  generateIdentity,
+  identityToRecipient,
+  type ReadableStreamWithSize,
+} from 'age-encryption';
+import { sumBy } from '../../core/compare.ts';
+import { allocateBuffer } from '../../system/garbage.ts';
+
+const SLICE_BYTES = 1024 * 1024;
 
 /** The functions with which one machine encrypts and decrypts objects. */
 export interface AgeKeys {
-  /** Absent if this machine only reads. */
-  readonly encrypt?: (bytes: Uint8Array) => Promise<Uint8Array>;
+  /** Encrypts the pieces as one object. Absent if this machine only reads. */
+  readonly encrypt?: (...pieces: Uint8Array[]) => Promise<Uint8Array>;
   /** Returns the plaintext, or one sentence that explains why decryption failed. */
   readonly decrypt: (bytes: Uint8Array) => Promise<Uint8Array | string>;
 }
@@ -49,10 +60,12 @@ export function ageKeys(recipients: readonly string[], identities: readonly AgeI
   const decrypter = new Decrypter();
   for (const { identity } of identities) decrypter.addIdentity(identity);
   return {
-    ...(recipients.length > 0 && { encrypt: (bytes) => encrypter.encrypt(bytes) }),
+    ...(recipients.length > 0 && {
+      encrypt: (...pieces) => convertInSlices(pieces, (input) => encrypter.encrypt(input)),
+    }),
     decrypt: async (bytes) => {
       try {
-        return await decrypter.decrypt(bytes);
+        return await convertInSlices([bytes], (input) => decrypter.decrypt(input));
       } catch (error) {
         const isForOthers = error instanceof Error && error.message.startsWith('no identity matched');
         return isForOthers
@@ -61,4 +74,26 @@ export function ageKeys(recipients: readonly string[], identities: readonly AgeI
       }
     },
   };
+}
+
+/** Given a whole object, the library holds its result several times over, and blocks the event loop. */
+async function convertInSlices(
+  pieces: readonly Uint8Array[],
+  convert: (input: ReadableStream<Uint8Array>) => Promise<ReadableStreamWithSize>,
+): Promise<Uint8Array> {
+  async function* slices(): AsyncIterable<Uint8Array> {
+    for (const piece of pieces)
+      for (let from = 0; from < piece.length; from += SLICE_BYTES) {
+        if (from > 0) await nextTurn();
+        yield piece.subarray(from, from + SLICE_BYTES);
+      }
+  }
+  const output = await convert(ReadableStream.from(slices()));
+  const result = allocateBuffer(output.size(sumBy(pieces, ({ length }) => length)));
+  let end = 0;
+  for await (const piece of output) {
+    result.set(piece, end);
+    end += piece.length;
+  }
+  return new Uint8Array(result.buffer, result.byteOffset, end);
 }

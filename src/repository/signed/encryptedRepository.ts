@@ -1,4 +1,5 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
+import { joinBuffers } from '../../system/garbage.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { AgeKeys } from './age.ts';
 
@@ -34,11 +35,16 @@ export class EncryptedRepository implements Repository {
   }
 
   async putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
-    return await this.#inner.putIfAbsent(key, await this.#encrypted(key, bytes));
+    return await this.putPiecesIfAbsent(key, [bytes]);
+  }
+
+  /** Stores the pieces as one object. They are encrypted without being joined, which saves a copy. */
+  async putPiecesIfAbsent(key: string, pieces: readonly Uint8Array[]): Promise<'created' | 'exists'> {
+    return await this.#inner.putIfAbsent(key, await this.#encrypted(key, pieces));
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
-    await this.#inner.put(key, await this.#encrypted(key, bytes));
+    await this.#inner.put(key, await this.#encrypted(key, [bytes]));
   }
 
   /**
@@ -90,9 +96,10 @@ export class EncryptedRepository implements Repository {
    * Refuses to write if the repository holds encrypted objects and this machine can decrypt none of them.
    * This machine would otherwise write plaintext, or objects that no other machine can read.
    */
-  async #encrypted(key: string, bytes: Uint8Array): Promise<Uint8Array> {
+  async #encrypted(key: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
     if (this.#age?.encrypt === undefined) await this.#lookForOthers(key);
-    if (!this.#hasFailed || this.#hasOpened) return (await this.#age?.encrypt?.(bytes)) ?? bytes;
+    if (!this.#hasFailed || this.#hasOpened)
+      return (await this.#age?.encrypt?.(...pieces)) ?? joinBuffers(pieces);
     const message =
       'the repository is encrypted, and this machine cannot decrypt any of it (`repository.keys.identity`)';
     throw new PortError('denied', { subject: `put ${key}`, message });

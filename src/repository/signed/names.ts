@@ -41,9 +41,10 @@ export function hasNamed(signer: PublicKey, name: string): boolean {
   return parts !== undefined && signer.hasSigned(nameStatement(parts.key), parts.signature);
 }
 
-export function closed(own: PrivateKey, key: string, bytes: Uint8Array): Uint8Array {
-  if (digestInKey(key) !== undefined) return bytes;
-  return Buffer.concat([bytes, Buffer.from(`${LINE}${own.sign(contentStatement(key, bytes))}\n`)]);
+/** Returns the pieces of the signed object: its content, and the signature line if it needs one. */
+export function closed(own: PrivateKey, key: string, bytes: Uint8Array): Uint8Array[] {
+  if (digestInKey(key) !== undefined) return [bytes];
+  return [bytes, Buffer.from(`${LINE}${own.sign(contentStatement(key, bytes))}\n`)];
 }
 
 /** Returns the content without its signature line. Throws `corrupt` if the content is not what was signed. */

@@ -1,5 +1,6 @@
 import { PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { joinBuffers } from '../../system/garbage.ts';
 import {
   assertRepositoryKey,
   isProbe,
@@ -12,6 +13,7 @@ import {
   type RepositoryGuarantees,
   readObject,
 } from '../repository.ts';
+import { EncryptedRepository } from './encryptedRepository.ts';
 import type { PrivateKey, PublicKey } from './key.ts';
 import {
   closed,
@@ -81,13 +83,17 @@ export class SignedRepository implements Repository {
     if (isProbe(key)) return await this.#inner.putIfAbsent(key, bytes);
     const own = this.#requireSigningKey(key);
     if (await this.#isThereOtherwise(key)) return 'exists';
-    return await this.#inner.putIfAbsent(this.#ownPlace(own, key).name, closed(own, key, bytes));
+    const { name } = this.#ownPlace(own, key);
+    const pieces = closed(own, key, bytes);
+    return this.#inner instanceof EncryptedRepository
+      ? await this.#inner.putPiecesIfAbsent(name, pieces)
+      : await this.#inner.putIfAbsent(name, joinBuffers(pieces));
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     if (isProbe(key)) return await this.#inner.put(key, bytes);
     const own = this.#requireSigningKey(key);
-    await this.#inner.put(this.#ownPlace(own, key).name, closed(own, key, bytes));
+    await this.#inner.put(this.#ownPlace(own, key).name, joinBuffers(closed(own, key, bytes)));
   }
 
   /** Throws `corrupt` if a trusted key wrote the object but its content is no longer what the key signed. */

@@ -3,7 +3,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer, type Server } from 'node:tls';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { NODES } from '../../../src/core/restate/values.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import type { EtcdTls } from '../../support/etcd.ts';
@@ -71,4 +71,12 @@ test('a node answers over TLS only when the client has a certificate and trusts 
   expect(await ask({ ca, ...client })).toContain(NODES);
   expect(await ask({ ca })).not.toContain('knows');
   expect(await ask({ ...client })).not.toContain('knows');
+});
+
+test('records are read over TLS with the client certificate', async () => {
+  const tls = { ca: certificates.ca, ...certificates.client };
+  const cluster = new GrpcRestateCluster({ addresses: [address], requestTimeoutMs: 10_000, tls });
+  onTestFinished(() => cluster.close());
+  const range = { logletId: 0n, from: 1n, to: 1n };
+  expect((await cluster.records.read(address, range)).records).toHaveLength(1);
 });

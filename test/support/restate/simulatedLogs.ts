@@ -40,6 +40,9 @@ export class SimulatedLogs {
   readonly down = new Set<number>();
   readonly frozen = new Set<number>();
   readonly disabled = new Set<number>();
+  /** The size of all replies to reads, and of those that the client did not discard. */
+  sentBytes = 0;
+  receivedBytes = 0;
   now = 1_700_000_000_000;
   /** Sleeps take a twentieth of the requested time, and do not advance `now`. */
   readonly clock: Clock = { now: () => this.now, sleep: (ms, signal) => realClock.sleep(ms / 20, signal) };
@@ -210,7 +213,7 @@ export class SimulatedLogs {
    * Like a log-server, this exceeds the limit only for the first record, and not even then in a strict read.
    */
   readonly #read: RecordAccess['read'] = async (address, range) => {
-    const { logletId, from, to, maxBytes = Infinity, previousBytes } = range;
+    const { logletId, from, to, maxBytes = Infinity, maxReplyBytes = Infinity, previousBytes } = range;
     const id = await this.#reach(address);
     const { records: held, trimmed } = this.#loglet(logletId);
     const isStrict =
@@ -231,6 +234,11 @@ export class SimulatedLogs {
       });
       budget -= body.length;
     }
+    const repeated = isStrict ? (held[Number(from) - 2]?.body.length ?? 0) : 0;
+    const bytes = records.reduce((sum, { body }) => sum + body.length, repeated);
+    this.sentBytes += bytes;
+    if (bytes > maxReplyBytes) return { records: [], next: from, isFull: true, isOversized: true };
+    this.receivedBytes += bytes;
     return { records, next, isFull, ...(from <= trimmed && { trimmedTo: trimmed }) };
   };
 }

@@ -2,8 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
 import { findDamage } from '../../../src/repository/checks/content.ts';
-import { encodeRecordObject, readRecordObject } from '../../../src/repository/restate/records/format.ts';
+import {
+  encodeBatch,
+  encodeChunk,
+  encodeRecordObject,
+  readRecordObject,
+} from '../../../src/repository/restate/records/format.ts';
 import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
+import { dropBelow } from '../../../src/repository/restate/records/packedRuns.ts';
 import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
 import { encodeRun } from '../../../src/repository/restate/records/runs.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
@@ -53,6 +59,23 @@ test('a large, incompressible record is stored intact, and its object is checked
   expect(await findDamage(repository, 'b.records')).toContain('different key');
   await repository.put('a.records', Buffer.from(stored).fill(0, 8_000_000, 8_000_100));
   expect(await findDamage(repository, 'a.records')).toContain('checksum');
+});
+
+test.each([1, 3, 4])('builds a chunk from the deflated runs of a batch, from record %i on', async (from) => {
+  const records = [10, 200_000, 200_000, 300_000, 10, 10].map((size, index) => ({
+    ...sampleRecord(0, BigInt(index + 1)),
+    body: Buffer.alloc(size, 'the same text in every run'),
+  }));
+  const starts = [0, 1, 3, 4];
+  const runs = starts.map((start, index) => encodeRun(0, records.slice(start, starts[index + 1])));
+  const { packed } = await encodeBatch('batch', { runs });
+  expect(packed.map(({ isDeflated }) => isDeflated)).toEqual([false, true, true, false]);
+  const repository = new MemoryRepository();
+  await repository.put('chunk', await encodeChunk('chunk', dropBelow(packed, BigInt(from))));
+  const read = await readRecordObject(repository, 'chunk');
+  const { bytes, ...span } = encodeRun(0, records.slice(from - 1));
+  expect(read).toMatchObject({ value: { runs: [span] } });
+  expect(read?.ok && read.value.runs[0]?.bytes.equals(bytes)).toBe(true);
 });
 
 test('reads any range across chunks and batches', async () => {

@@ -11,15 +11,17 @@ import type { Repository } from '../../../repository/repository.ts';
 import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
 import { findEndByRecords } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { encodeRun, type Run } from '../../../repository/restate/records/runs.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { collectBuffersPromptly } from '../../../system/garbage.ts';
 import type { Random, Reporter } from '../../../system/ports.ts';
-import { LargeRecordLane } from '../client/fabric/largeRecordLane.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { ArchiveClock } from './archiveClock.ts';
 import { type ClusterView, ClusterWatch, type WatchDeps } from './clusterWatch.ts';
 import { Compactor } from './compactor.ts';
-import { emptyExtent, type LogStep, LogTailer } from './logTailer.ts';
+import { LargeRecordLane } from './largeRecordLane.ts';
+import { emptyExtent, LogTailer } from './logTailer.ts';
+import { ReadAhead } from './readAhead.ts';
+import { LOGS_AT_A_TIME, type Outcome, type Read, RoundReader } from './roundReader.ts';
 
 export interface ArchiverDeps extends WatchDeps {
   readonly cluster: WatchDeps['cluster'] & Pick<RestateCluster, 'readTime' | 'records' | 'copies'>;
@@ -48,7 +50,9 @@ interface Session {
   readonly archive: RecordArchive;
   readonly writer: HistoryWriter;
   readonly compactor: Compactor;
-  readonly tailers: Map<number, LogTailer>;
+  readonly reader: RoundReader;
+  /** The next round of a backlog. It continues the writer's history. */
+  ahead?: ReadAhead<RoundReads | undefined> | undefined;
   /** Tails that were observed at one time and have not all been reached yet. */
   target?: Target | undefined;
   appendedAt: number;
@@ -61,13 +65,12 @@ interface Target {
   readonly tails: ReadonlyMap<number, bigint>;
 }
 
-type Read = Omit<Extract<LogStep, { kind: 'read' }>, 'records'> & { readonly run?: Run };
-type Outcome = { readonly before: LogExtent } & (Read | Exclude<LogStep, { kind: 'read' }>);
+interface RoundReads {
+  /** The time before the chains and the tails were read. */
+  readonly at: number;
+  readonly reads: readonly Read[];
+}
 
-/** The logs share this many bytes of records in each round. */
-const ROUND_BYTES = 4 * 1024 * 1024;
-const MIN_LOG_BYTES = 64 * 1024;
-const LOGS_AT_A_TIME = 32;
 /**
  * While the logs are idle, an empty batch is written this often, to show that the archive is still complete.
  */
@@ -108,10 +111,10 @@ export class Archiver {
    * Throws `PortError` or `DrError` if the cluster or the repository fails. The next round then tries again.
    */
   async runRound(): Promise<Round> {
-    const began = this.clock.monotonic();
-    const view = await this.#watch.poll();
-    await this.clock.refresh([...view.reachable.values()]);
-    const at = this.clock.timeAt(began);
+    const continued = this.#session && (await this.#storeReadAhead(this.#session));
+    // The tails of that round are old, so another round has to follow.
+    if (continued !== undefined) return { ...continued, hasMore: true };
+    const { view, at } = await this.#poll();
     if (this.#session?.archive.fingerprint !== view.nodes.fingerprint) return await this.#attach(view);
     const session = this.#session;
     // A rollback may have lost records that only another archiver has stored. This one must then not store
@@ -121,9 +124,72 @@ export class Archiver {
       return await this.#attach(view);
     session.revision = view.revision;
     await session.compactor.makeRoom();
-    const outcomes = await this.#readLogs(session, view);
+    const outcomes = await readLogs(session, view, session.writer.history.logs);
     const reads = outcomes.filter((outcome) => outcome.kind === 'read');
     if (reads.length < outcomes.length) return await this.#breakHistory(session, view, outcomes);
+    return await this.#store(session, { at, reads });
+  }
+
+  /** Makes the next round record its time even if the logs are idle. */
+  requestHeartbeat(): void {
+    if (this.#session !== undefined) this.#session.appendedAt = 0;
+  }
+
+  /** See `Compactor.request`. */
+  requestCompaction(): void {
+    this.#session?.compactor.request();
+  }
+
+  async close(): Promise<void> {
+    const session = this.#session;
+    this.#session = undefined;
+    await session?.ahead?.drop();
+    await session?.compactor.finish();
+  }
+
+  async #poll(): Promise<{ readonly view: ClusterView; readonly at: number }> {
+    const began = this.clock.monotonic();
+    const view = await this.#watch.poll();
+    await this.clock.refresh([...view.reachable.values()]);
+    return { view, at: this.clock.timeAt(began) };
+  }
+
+  /** The result is `undefined` if the cluster has changed, which is left to an ordinary round. */
+  #readAhead(session: Session, extents: readonly LogExtent[]): ReadAhead<RoundReads | undefined> {
+    collectBuffersPromptly();
+    return new ReadAhead(this.clock, async (isTaken) => {
+      const { view, at } = await this.#poll();
+      if (view.revision !== session.revision || view.nodes.fingerprint !== session.archive.fingerprint)
+        return undefined;
+      const reads = await readLogs(session, view, extents, isTaken);
+      return reads.every((outcome) => outcome.kind === 'read') ? { at, reads } : undefined;
+    });
+  }
+
+  async #storeReadAhead(session: Session): Promise<Round | undefined> {
+    const { ahead } = session;
+    if (ahead === undefined) return undefined;
+    await session.compactor.makeRoom();
+    session.ahead = undefined;
+    const round = await ahead.take();
+    return round && (await this.#store(session, round));
+  }
+
+  /** Stores a round. If there is a backlog, the next round is read meanwhile. */
+  async #store(session: Session, round: RoundReads): Promise<Round> {
+    const extents = round.reads.map(({ extent }) => extent);
+    const ahead = round.reads.some(({ hasMore }) => hasMore) ? this.#readAhead(session, extents) : undefined;
+    try {
+      const stored = await this.#append(session, round);
+      session.ahead = ahead;
+      return stored;
+    } catch (error) {
+      await ahead?.drop();
+      throw error;
+    }
+  }
+
+  async #append(session: Session, { at, reads }: RoundReads): Promise<Round> {
     const runs = reads.flatMap(({ run }) => run ?? []);
     const completeUntil = advanceTarget(session, at, reads);
     const isIdle = this.#isFollower && Math.abs(at - session.appendedAt) < HEARTBEAT_MS;
@@ -150,37 +216,6 @@ export class Archiver {
         obstacle ? [`Log ${extent.logId}: ${obstacle}.`] : [],
       ),
     };
-  }
-
-  /** Makes the next round record its time even if the logs are idle. */
-  requestHeartbeat(): void {
-    if (this.#session !== undefined) this.#session.appendedAt = 0;
-  }
-
-  /** See `Compactor.request`. */
-  requestCompaction(): void {
-    this.#session?.compactor.request();
-  }
-
-  async close(): Promise<void> {
-    const session = this.#session;
-    this.#session = undefined;
-    await session?.compactor.finish();
-  }
-
-  async #readLogs({ writer, tailers }: Session, view: ClusterView): Promise<Outcome[]> {
-    const logIds = [...new Set([...view.logs.keys(), ...writer.history.logs.map(({ logId }) => logId)])];
-    const maxBytes = Math.max(MIN_LOG_BYTES, Math.floor(ROUND_BYTES / logIds.length));
-    const lane = new LargeRecordLane();
-    return await TaskPool.each(logIds, LOGS_AT_A_TIME, async (logId): Promise<Outcome> => {
-      const tailer = tailers.get(logId) ?? new LogTailer(this.#deps, logId);
-      tailers.set(logId, tailer);
-      const before = findExtent(writer.history, logId) ?? emptyExtent(logId, [], 1n);
-      const step = await tailer.readOn(view, before, maxBytes, lane);
-      if (step.kind !== 'read') return { ...step, before };
-      const { records, ...read } = step;
-      return { ...read, before, ...(records.length > 0 && { run: encodeRun(logId, records) }) };
-    });
   }
 
   /**
@@ -233,8 +268,9 @@ export class Archiver {
   /** A recovery that only moves records to other segments also ends a history, but it loses nothing. */
   async #findRolledBack(view: ClusterView, outcomes: readonly Outcome[]): Promise<number[]> {
     const diverged = outcomes.flatMap(({ kind, before }) => (kind === 'diverged' ? [before] : []));
+    const lane = new LargeRecordLane();
     const found = await TaskPool.each(diverged, LOGS_AT_A_TIME, async ({ logId, next, last }) => {
-      const record = await new LogTailer(this.#deps, logId).readOne(view, next - 1n);
+      const record = await new LogTailer(this.#deps, logId).readOne(view, next - 1n, lane);
       return typeof record === 'object' && record.createdAt === last?.createdAt ? [] : [logId];
     });
     return found.flat();
@@ -242,11 +278,12 @@ export class Archiver {
 
   /** Finds the first record of each log that can still be read. */
   async #findOldest(view: ClusterView): Promise<LogExtent[]> {
+    const lane = new LargeRecordLane();
     return await TaskPool.each([...view.logs], LOGS_AT_A_TIME, async ([logId, segments]) => {
       const tailer = new LogTailer(this.#deps, logId);
       let extent = emptyExtent(logId, segments, segments[0]?.base ?? 1n);
       for (;;) {
-        const step = await tailer.readOn(view, extent, 1);
+        const step = await tailer.readOn(view, extent, 1, lane);
         if (step.kind !== 'gap') return extent;
         extent = emptyExtent(logId, segments, step.resumesAt);
       }
@@ -272,7 +309,14 @@ export class Archiver {
     isNewHistory: boolean,
   ): Round {
     const compactor = new Compactor({ ...this.#deps, clock: this.clock }, writer);
-    this.#session = { archive, writer, compactor, tailers: new Map(), appendedAt: 0, revision };
+    this.#session = {
+      archive,
+      writer,
+      compactor,
+      reader: new RoundReader(this.#deps),
+      appendedAt: 0,
+      revision,
+    };
     return {
       history: writer.history,
       isNewHistory,
@@ -282,6 +326,19 @@ export class Archiver {
       obstacles: [],
     };
   }
+}
+
+function readLogs(
+  { reader, compactor }: Session,
+  view: ClusterView,
+  extents: readonly LogExtent[],
+  isTaken = Promise.resolve(true),
+): Promise<Outcome[]> {
+  return reader.read(view, extents, async () => {
+    if (!(await isTaken)) return false;
+    await compactor.drain();
+    return true;
+  });
 }
 
 /**

@@ -45,6 +45,16 @@ export class Compactor {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
+  /** Call this before a large record is read. It waits until few records are pending, or compaction fails. */
+  async drain(): Promise<void> {
+    // A compaction in progress does not cover the records that were appended after it began.
+    for (let passes = 0; passes < 2 && this.#writer.pendingBytes >= COMPACT_BYTES; passes += 1) {
+      this.#start();
+      await this.#compacting;
+      if (this.#failure !== undefined) return;
+    }
+  }
+
   /** Makes the next round compact, which stores the pending records again if their batches were lost. */
   request(): void {
     this.#isRequested = true;

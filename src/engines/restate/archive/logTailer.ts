@@ -5,9 +5,9 @@ import type { StoredRecord } from '../../../core/restate/records.ts';
 import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import { hedge, waitAtMost } from '../../../system/hedge.ts';
 import type { Clock } from '../../../system/ports.ts';
-import type { LargeRecordLane, ReadLimits } from '../client/fabric/largeRecordLane.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { ClusterView } from './clusterWatch.ts';
+import type { LargeRecordLane, ReadLimits } from './largeRecordLane.ts';
 
 export interface TailerDeps {
   readonly cluster: Pick<RestateCluster, 'records' | 'copies'>;
@@ -44,9 +44,12 @@ interface LogletRead {
   readonly failure?: string;
   /** Whether the size limit ended the read. */
   readonly isFull?: boolean;
+  readonly isOversized?: boolean;
 }
 
 const HEDGE_MS = 400;
+/** The replies to a backlog queue up on a slow link, and more requests would only lengthen that queue. */
+const BACKLOG_HEDGE_MS = 2_000;
 const SEQUENCER_MS = 1_500;
 /** A log-server reserves memory for the whole range that is asked for. */
 const MAX_RECORDS = 20_000n;
@@ -61,12 +64,16 @@ export class LogTailer {
   #comparedIn: number | undefined;
   /** The size of the last record that was read. */
   #previousBytes = 0;
+  /** Whether the last read stopped at a record that seems to be large. */
+  #mayBeLarge = false;
+  #isBehind = false;
 
   constructor(deps: TailerDeps, logId: number) {
     this.#deps = deps;
     this.#logId = logId;
   }
 
+  /** If `maxBytes` is 1, this reads one record, which the lane never defers to a later round. */
   async readOn(
     view: ClusterView,
     extent: LogExtent,
@@ -90,7 +97,10 @@ export class LogTailer {
       const { loglet, end = committed } = locate(segments, reached.next);
       const range = { from: reached.next, to: smallest(end, committed) };
       const ask = (limits: ReadLimits) => this.#read(view, loglet, { ...range, ...limits });
-      const read = await (lane?.read(ask, { budget, previousBytes: this.#previousBytes }) ?? ask({ budget }));
+      const next = { budget, previousBytes: this.#previousBytes, mayBeLarge: this.#mayBeLarge };
+      const bounded = maxBytes === 1 ? lane?.inspect(ask, 0) : lane?.read(ask, next);
+      const read = await (bounded ?? ask({ budget }));
+      this.#mayBeLarge = read === undefined || read.isOversized === true;
       if (read === undefined) break;
       const newest = read.records.at(-1);
       if (newest === undefined) {
@@ -108,6 +118,7 @@ export class LogTailer {
       this.#previousBytes = newest.body.length;
       if (read.isFull) break;
     }
+    this.#isBehind = reached.next < committed;
     const obstacle = isExact
       ? undefined
       : 'its tail is unknown, because it is sealed or its sequencer is unreachable';
@@ -115,7 +126,7 @@ export class LogTailer {
       ...known,
       records,
       extent: reached,
-      hasMore: reached.next < committed,
+      hasMore: this.#isBehind,
       ...(obstacle && { obstacle }),
     };
   }
@@ -127,8 +138,9 @@ export class LogTailer {
   async readOne(
     view: ClusterView,
     lsn: bigint,
+    lane?: LargeRecordLane,
   ): Promise<ArchivedRecord | 'none' | 'trimmed' | 'unreachable'> {
-    const step = await this.readOn(view, { logId: this.#logId, from: lsn, next: lsn }, 1);
+    const step = await this.readOn(view, { logId: this.#logId, from: lsn, next: lsn }, 1, lane);
     if (step.kind !== 'read') return step.kind === 'gap' ? 'trimmed' : 'none';
     return step.records[0] ?? (step.tail === lsn ? 'none' : 'unreachable');
   }
@@ -172,12 +184,13 @@ export class LogTailer {
     if (next - 1n < (segments[0]?.base ?? next)) return 'same';
     const { loglet, end } = locate(segments, next - 1n);
     const ask = (limits: ReadLimits) => this.#read(view, loglet, { from: next - 1n, to: next, ...limits });
-    const { records, resumesAt } = await (lane?.readAgain(ask, this.#previousBytes) ?? ask({ budget: 1 }));
+    const { records, resumesAt } = await (lane?.inspect(ask, this.#previousBytes) ?? ask({ budget: 1 }));
     const [record] = records;
     if (record !== undefined && record.createdAtNs !== last.createdAt) return 'differs';
     // If the segment has ended here, its unreachable nodes must not block the next segment.
     if (record === undefined && resumesAt === undefined && end !== next) return 'unreadable';
     this.#comparedIn = view.revision;
+    this.#previousBytes = record?.body.length ?? 0;
     return 'same';
   }
 
@@ -186,17 +199,19 @@ export class LogTailer {
    * be needed.
    */
   async #read(
-    { reachable, nodes }: ClusterView,
-    { logletId, base, nodeset }: Loglet,
+    view: ClusterView,
+    loglet: Loglet,
     wanted: { readonly from: bigint; readonly to: bigint } & ReadLimits,
   ): Promise<LogletRead> {
+    const { reachable, nodes } = view;
+    const { logletId, base, nodeset } = loglet;
     const from = wanted.from - base + 1n;
     const range = {
       logletId,
       from,
-      to: smallest(wanted.to - base, from + MAX_RECORDS - 1n),
+      to: wanted.isSingle ? from : smallest(wanted.to - base, from + MAX_RECORDS - 1n),
       maxBytes: wanted.budget,
-      ...omitUndefined({ previousBytes: wanted.previousBytes }),
+      ...omitUndefined({ previousBytes: wanted.previousBytes, maxReplyBytes: wanted.maxReplyBytes }),
     };
     const found = new Map<bigint, StoredRecord>();
     const answered = new Set<number>();
@@ -204,6 +219,7 @@ export class LogTailer {
     let trimmedTo = 0n;
     let failure: Error | undefined;
     let isFull = false;
+    let isOversized = false;
     const askNode = async (id: number, address: string): Promise<boolean> => {
       const batch = await attempt(() => this.#deps.cluster.records.read(address, { ...range, from: next }));
       if (isPortError(batch)) {
@@ -211,6 +227,7 @@ export class LogTailer {
         return false;
       }
       answered.add(id);
+      isOversized ||= batch.isOversized === true;
       trimmedTo = largest(trimmedTo, batch.trimmedTo ?? 0n);
       for (const record of batch.records) found.set(record.offset, record);
       while (found.has(next)) next += 1n;
@@ -225,17 +242,19 @@ export class LogTailer {
       const address = reachable.get(id);
       return address === undefined ? [] : [() => askNode(id, address)];
     });
-    await hedge(this.#deps.clock, wanted.hedgeMs ?? HEDGE_MS, attempts);
+    await hedge(this.#deps.clock, wanted.hedgeMs ?? (this.#isBehind ? BACKLOG_HEDGE_MS : HEDGE_MS), attempts);
     const records: StoredRecord[] = [];
     for (let record = found.get(from); record !== undefined; record = found.get(record.offset + 1n))
       records.push(record);
-    if (records.length > 0 || (isFull && trimmedTo < from)) return { records, isFull };
+    if (records.length > 0 || (isFull && trimmedTo < from)) return { records, isFull, isOversized };
     if (trimmedTo >= from) return { records, resumesAt: smallest(base + trimmedTo, wanted.to) };
     if (failure instanceof NotOffered) throw failure;
     const mayReturn = (id: number): boolean =>
       nodes.nodes.some((node) => node.id === id && !['disabled', 'gone'].includes(node.storageState));
     if (nodeset.some((id) => !answered.has(id) && mayReturn(id)))
       return { records, ...(failure && { failure: failure.message }) };
+    // The record is lost, and only a read of the whole range shows where the log resumes.
+    if (wanted.isSingle) return await this.#read(view, loglet, { ...wanted, isSingle: false });
     return { records, resumesAt: base - 1n + [...found.keys()].reduce(smallest, range.to + 1n) };
   }
 }

@@ -8,6 +8,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import { type ClusterView, ClusterWatch, type WatchDeps } from './clusterWatch.ts';
+import { LargeRecordLane } from './largeRecordLane.ts';
 import { LogTailer, type TailerDeps } from './logTailer.ts';
 
 /** The node that stamped a record and the node that took a snapshot may disagree by this much. */
@@ -22,6 +23,7 @@ const LOGS_AT_A_TIME = 4;
 export class RollbackGuard {
   readonly #deps: WatchDeps & TailerDeps;
   readonly #watch: ClusterWatch;
+  readonly #lane = new LargeRecordLane();
   #view: Promise<ClusterView> | undefined;
   #history: Promise<HistoryReader | undefined> | undefined;
 
@@ -88,7 +90,7 @@ export class RollbackGuard {
       this.#view ??= this.#watch.poll().finally(() => {
         this.#view = undefined;
       });
-      const record = await new LogTailer(this.#deps, logId).readOne(await this.#view, lsn);
+      const record = await new LogTailer(this.#deps, logId).readOne(await this.#view, lsn, this.#lane);
       if (record !== 'unreachable') return typeof record === 'string' ? record : record.createdAt;
       throw new PortError('unavailable', {
         subject: `restate log ${logId}`,

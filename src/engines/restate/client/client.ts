@@ -32,7 +32,7 @@ export interface Call {
 }
 
 /** Registers with many chains are large. */
-const MESSAGE_BYTES = 256 * 1024 * 1024;
+export const MESSAGE_BYTES: number = 256 * 1024 * 1024;
 /**
  * A node sends at most one window of data for each round trip. HTTP/2's default of 64 KiB would limit a link
  * with 50 ms of delay to 1.3 MB/s.
@@ -171,6 +171,20 @@ export class RestateClient {
     const client = openChannel(endpoint);
     this.#clients.set(address, { dialled: endpoint.dialled, client });
     return client;
+  }
+
+  /**
+   * The endpoint for a separate connection to a node. Returns `undefined` if grpc-js takes a proxy or its TLS
+   * settings from the environment, so that only a channel is sure to reach the node.
+   */
+  async directEndpoint(address: string): Promise<Endpoint | undefined> {
+    const target = (await this.channel(address)).getChannel().getTarget();
+    const endpoint = await this.dialer.resolve(address);
+    const { GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: roots, GRPC_SSL_CIPHER_SUITES: ciphers } = process.env;
+    if (endpoint.tls !== undefined && (roots || ciphers)) return undefined;
+    return target.endsWith(socketPath(endpoint.dialled) ?? hostAndPort(endpoint.dialled))
+      ? endpoint
+      : undefined;
   }
 
   #deadline(timeoutMs = this.#options.requestTimeoutMs): number {

@@ -76,7 +76,7 @@ const TAIL_NOT_FOUND = /Insufficient nodes responded to GetLogletInfo|not determ
 /**
  * Adds the requested segment after the segment with this index. Restate also extends a sealed log by itself,
  * and may win the race. Its segment is accepted if it has the requested nodeset and replication; otherwise
- * the log is sealed and extended again. The request is also repeated if too few nodes told Restate the tail.
+ * the log is sealed and extended again. The request is also repeated if too few nodes reported their tails.
  * Throws `PortError`.
  */
 export async function extendBehind(

@@ -1,3 +1,5 @@
+import type { Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
@@ -16,6 +18,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
+import { joinBuffers } from '../../../system/garbage.ts';
 import { errorCodes } from '../../../system/network.ts';
 import type { ByteRange } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
@@ -189,7 +192,12 @@ export class S3Bucket implements BucketClient {
     const Range = range && `bytes=${range.from}-${range.from + range.length - 1}`;
     const command = new GetObjectCommand({ ...this.#object(name), Range, VersionId: versionId });
     const object = await this.#unlessMissing(this.sdk.send(during(attempt, command)));
-    return await object?.Body?.transformToByteArray();
+    if (object?.Body === undefined) return undefined;
+    // Unlike the SDK's own conversion, this frees dead buffers before it joins a large object.
+    const pieces: Buffer[] = [];
+    await finished((object.Body as Readable).on('data', (piece: Buffer) => pieces.push(piece)));
+    const { buffer, byteOffset, length } = joinBuffers(pieces);
+    return new Uint8Array(buffer, byteOffset, length);
   }
 
   async list(prefix: string, token: string | undefined, attempt: Attempt): Promise<Page> {

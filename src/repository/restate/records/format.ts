@@ -1,17 +1,18 @@
 import { createHash } from 'node:crypto';
-import { finished } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { constants, createDeflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
+import { constants, inflateRaw, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { digestSchema, positionSchema, toJson } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { History, Progress } from '../../../core/restate/history.ts';
+import { allocateBuffer } from '../../../system/garbage.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
 import type { HistoryKeys } from './keys.ts';
-import type { Run } from './runs.ts';
+import { deflatedBound, deflateInto, type PackedRun, packRun } from './packedRuns.ts';
+import { joinSpans, type Run } from './runs.ts';
 
 /** An object of the archive that cannot be used. */
 export interface ArchiveProblem {
@@ -139,41 +140,47 @@ const MISPLACED = { ok: false, problem: 'It was written under a different key.' 
 const MAGIC = Buffer.from('VLR1');
 const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 4;
-/** The fastest level already removes most of the repetition in Restate's records. */
-const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
-/**
- * Smaller content is compressed in about a millisecond, which is less than the hand-offs to another thread
- * cost.
- */
-const INLINE_BYTES = 256 * 1024;
+/** The head of an object lies within this many of its deflated bytes. */
+const HEAD_BYTES = 256 * 1024;
 const INLINE_DEFLATED_BYTES = 16 * 1024;
 const LARGE_DEFLATED_BYTES = 8 * 1024 * 1024;
 const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
 
-/** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
-export async function encodeRecordObject(key: string, { runs, progress }: RecordObject): Promise<Buffer> {
+interface Encoded {
+  readonly stored: Buffer;
+  /** The runs, in the form from which `encodeChunk` builds a chunk most cheaply. */
+  readonly packed: readonly PackedRun[];
+}
+
+export async function encodeRecordObject(key: string, object: RecordObject): Promise<Buffer> {
+  return (await encodeBatch(key, object)).stored;
+}
+
+export function encodeBatch(key: string, { runs, progress }: RecordObject): Promise<Encoded> {
   const described = runs.map(({ bytes, ...run }) => ({ ...run, sizeBytes: bytes.length }));
-  const head = Buffer.from(toJson({ schemaVersion: 1, key, runs: described, progress }));
-  const length = Buffer.alloc(LENGTH_BYTES);
-  length.writeUInt32BE(head.length);
-  const parts = [length, head, ...runs.map(({ bytes }) => bytes)];
-  const size = sumBy(parts, (part) => part.length);
+  return encode({ key, runs: described, progress }, runs.map(packRun));
+}
+
+/** Encodes consecutive runs of one log as a single run. */
+export async function encodeChunk(key: string, runs: readonly PackedRun[]): Promise<Buffer> {
+  const { from, to, oldest, newest } = joinSpans(runs);
+  const sizeBytes = sumBy(runs, (run) => run.sizeBytes);
+  const joined = { logId: runs[0]?.logId, from, to, oldest, newest, sizeBytes };
+  return (await encode({ key, runs: [joined] }, runs)).stored;
+}
+
+/** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
+async function encode(description: object, runs: readonly PackedRun[]): Promise<Encoded> {
+  const json = Buffer.from(toJson({ schemaVersion: 1, ...description }));
+  const head = Buffer.concat([Buffer.alloc(LENGTH_BYTES), json]);
+  head.writeUInt32BE(json.length);
   // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place.
-  // Deflate grows its input by less than an eighth, and the unused pages of a large buffer take no memory.
-  const stored = Buffer.allocUnsafe(MAGIC.length + size + (size >> 3) + 64 + DIGEST_BYTES);
-  let end = MAGIC.copy(stored);
-  const add = (bytes: Buffer): void => {
-    stored.set(bytes, end);
-    end += bytes.length;
-  };
-  if (size < INLINE_BYTES) add(deflateRawSync(Buffer.concat(parts), { level: DEFLATE.level }));
-  else {
-    const deflate = createDeflateRaw(DEFLATE).on('data', add);
-    for (const part of parts) deflate.write(part);
-    await finished(deflate.end());
-  }
-  add(createHash('sha256').update(stored.subarray(0, end)).digest());
-  return stored.subarray(0, end);
+  const stored = allocateBuffer(MAGIC.length + deflatedBound(head, runs) + DIGEST_BYTES);
+  MAGIC.copy(stored);
+  const { size, packed } = await deflateInto(stored.subarray(MAGIC.length), head, runs);
+  const end = MAGIC.length + size;
+  stored.set(createHash('sha256').update(stored.subarray(0, end)).digest(), end);
+  return { stored: stored.subarray(0, end + DIGEST_BYTES), packed };
 }
 
 /**
@@ -209,7 +216,7 @@ function parseHead(content: Buffer): z.infer<typeof headSchema> {
 }
 
 function describeContent(key: string, deflated: Uint8Array): Decoded<RecordObject> {
-  const start = deflated.subarray(0, INLINE_BYTES);
+  const start = deflated.subarray(0, HEAD_BYTES);
   const head = parseHead(inflateRawSync(start, { finishFlush: constants.Z_SYNC_FLUSH }));
   if (head.key !== key) return MISPLACED;
   const runs = head.runs.map(({ sizeBytes: _, ...run }) => ({ ...run, bytes: Buffer.alloc(0) }));

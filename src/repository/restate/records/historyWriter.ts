@@ -1,12 +1,16 @@
 import { sumBy } from '../../../core/compare.ts';
 import { findExtent, type History, mergeProgress, type Progress } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { withRoomFor } from '../../../system/garbage.ts';
 import { listed, type Repository } from '../../repository.ts';
-import { encodeCheckpoint, encodeRecordObject, readCheckpoint } from './format.ts';
+import { encodeBatch, encodeCheckpoint, encodeChunk, readCheckpoint } from './format.ts';
 import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
 import type { ObjectLocks } from './objectLocks.ts';
-import { continueFrom, groupRuns, joinSpans, type Run } from './runs.ts';
+import { dropBelow, groupRuns, type PackedRun, packRun } from './packedRuns.ts';
+import { continueFrom, joinSpans, type Run } from './runs.ts';
+
+type PendingRuns = Map<number, readonly PackedRun[]>;
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 const PARALLEL_WRITES = 4;
@@ -29,7 +33,7 @@ export class HistoryWriter {
   /** The progress of the newest checkpoint. */
   #covered: Progress;
   /** For each log, the records after the newest checkpoint. */
-  readonly #pending: Map<number, readonly Run[]>;
+  readonly #pending: PendingRuns;
 
   /** `id` is alphanumeric and unique to this writer. */
   constructor(
@@ -43,7 +47,7 @@ export class HistoryWriter {
     this.#history = state.history;
     this.#checkpoint = state.checkpoint;
     this.#covered = state.compacted;
-    this.#pending = new Map(state.recent);
+    this.#pending = packAll(state.recent);
   }
 
   /** The history, as far as it is durable. */
@@ -56,9 +60,9 @@ export class HistoryWriter {
     return this.#covered.completeUntil ?? this.#history.start.at;
   }
 
-  /** The size of the records that stay in memory until the next compaction. */
+  /** The uncompressed size of the records that stay in memory until the next compaction. */
   get pendingBytes(): number {
-    return sumBy([...this.#pending.values()].flat(), ({ bytes }) => bytes.length);
+    return sumBy([...this.#pending.values()].flat(), ({ sizeBytes }) => sizeBytes);
   }
 
   /**
@@ -82,9 +86,13 @@ export class HistoryWriter {
       sequence: this.#sequence,
     });
     const { number: _number, start: _start, ...stored } = history;
-    const bytes = await encodeRecordObject(key, { runs, progress: stored });
-    await this.#repository.putIfAbsent(key, bytes);
-    for (const run of runs) this.#pending.set(run.logId, [...(this.#pending.get(run.logId) ?? []), run]);
+    const size = sumBy(runs, (run) => run.bytes.length);
+    const { stored: bytes, packed } = await withRoomFor(size, async () => {
+      const batch = await encodeBatch(key, { runs, progress: stored });
+      await this.#repository.putIfAbsent(key, batch.stored);
+      return batch;
+    });
+    for (const run of packed) this.#pending.set(run.logId, [...(this.#pending.get(run.logId) ?? []), run]);
     this.#history = history;
     return bytes.length;
   }
@@ -156,11 +164,12 @@ export class HistoryWriter {
    * A checkpoint lets `cleanUp` delete the batches of other writers too. If one of them is ahead while this
    * writer cannot read a log, its records are compacted as well.
    */
-  async #gatherPending(isBehind: boolean): Promise<{ history: History; pending: LoadedHistory['recent'] }> {
+  async #gatherPending(isBehind: boolean): Promise<{ history: History; pending: PendingRuns }> {
     if (isBehind && (await this.#hasOtherWriters())) {
       const { history, recent, problems } = await loadHistory(this.#repository, this.#keys, 'records');
       const isAhead = (history?.completeUntil ?? 0) > (this.#history.completeUntil ?? 0);
-      if (history !== undefined && isAhead && problems.length === 0) return { history, pending: recent };
+      if (history !== undefined && isAhead && problems.length === 0)
+        return { history, pending: packAll(recent) };
     }
     this.#dropCovered();
     return { history: this.#history, pending: new Map(this.#pending) };
@@ -177,22 +186,19 @@ export class HistoryWriter {
   #dropCovered(): void {
     for (const { logId, next } of this.#covered.logs) {
       const runs = this.#pending.get(logId) ?? [];
-      if (runs[0] !== undefined && runs[0].from < next) this.#pending.set(logId, continueFrom(runs, next));
+      if (runs[0] !== undefined && runs[0].from < next) this.#pending.set(logId, dropBelow(runs, next));
     }
   }
 
-  async #writeChunk(runs: readonly Run[]): Promise<void> {
-    const logId = runs[0]?.logId ?? 0;
-    const { from, to, oldest, newest } = joinSpans(runs);
-    const run = { logId, from, to, oldest, newest, bytes: joinBytes(runs) };
-    const key = this.#keys.chunk(logId, run);
-    await this.#repository.putIfAbsent(key, await encodeRecordObject(key, { runs: [run] }));
+  async #writeChunk(runs: readonly PackedRun[]): Promise<void> {
+    const key = this.#keys.chunk(runs[0]?.logId ?? 0, joinSpans(runs));
+    const size = sumBy(runs, ({ content }) => content.length);
+    await withRoomFor(size, async () => this.#repository.putIfAbsent(key, await encodeChunk(key, runs)));
   }
 }
 
-/** A single run may hold a large record, and is not copied. */
-function joinBytes(runs: readonly Run[]): Buffer {
-  return runs.length === 1 && runs[0] ? runs[0].bytes : Buffer.concat(runs.map(({ bytes }) => bytes));
+function packAll(recent: LoadedHistory['recent']): PendingRuns {
+  return new Map([...recent].map(([logId, runs]) => [logId, runs.map(packRun)]));
 }
 
 /**

@@ -1,5 +1,6 @@
 import { ascending, largest, smallest, sumBy } from '../../../core/compare.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
+import { allocateBuffer } from '../../../system/garbage.ts';
 import type { TimedSpan } from './keys.ts';
 
 /**
@@ -20,7 +21,7 @@ export function encodeRun(logId: number, records: readonly ArchivedRecord[]): Ru
   if (first === undefined || records.some(({ lsn }, index) => lsn !== first.lsn + BigInt(index)))
     throw new RangeError(`the records of log ${logId} are not consecutive`);
   const size = sumBy(records, ({ keys, body }) => RECORD_HEAD_BYTES + keys.length + body.length);
-  const bytes = Buffer.allocUnsafeSlow(size);
+  const bytes = allocateBuffer(size);
   let [at, oldest, newest] = [0, first.createdAt, first.createdAt];
   for (const { createdAt, keys, body } of records) {
     at = bytes.writeBigUInt64BE(createdAt, at);
@@ -100,22 +101,4 @@ export function joinSpans(spans: readonly TimedSpan[]): TimedSpan {
     oldest: smallest(all.oldest, span.oldest),
     newest: largest(all.newest, span.newest),
   }));
-}
-
-/**
- * Splits consecutive runs into groups. A group ends after the run that brings it to `bytes`, and a larger run
- * is alone.
- */
-export function groupRuns(runs: readonly Run[], bytes: number): Run[][] {
-  const groups: Run[][] = [];
-  let size = bytes;
-  for (const run of runs) {
-    if (size >= bytes || run.bytes.length >= bytes) {
-      groups.push([]);
-      size = 0;
-    }
-    groups.at(-1)?.push(run);
-    size += run.bytes.length;
-  }
-  return groups;
 }

@@ -50,8 +50,8 @@ function endLogSteps(plan: Draft<EndLogPlan>): Procedure<RestateApplying<EndLogP
         describe:
           'Add a new segment after it, ' +
           `on ${extension.nodeset.join(', ')} with ${formatReplication(extension.replication)}.`,
-        run: ({ deps }) =>
-          extendBehind(deps, last.index, {
+        run: ({ deps: { cluster }, clock }) =>
+          extendBehind({ cluster, clock }, last.index, {
             logId: Number(logId),
             replication: extension.replication,
             nodeset: extension.nodeset.map(toNodeId),

@@ -1,57 +1,10 @@
 import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import type { ArchivedRecord } from '../../../../src/core/restate/history.ts';
 import { hold } from '../../../../src/core/restate/inspection.ts';
 import { archiveNow } from '../../../../src/engines/restate/archive/archiveNow.ts';
-import { Archiver, type Round } from '../../../../src/engines/restate/archive/archiver.ts';
-import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
-import { MemoryRepository } from '../../../support/memory/repository.ts';
-import { FINGERPRINT } from '../../../support/restate/evidence.ts';
-import { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';
-import { keysWith, readAll } from '../../../support/restateRecords.ts';
-
-class Setup {
-  readonly logs = new SimulatedLogs();
-  readonly repository = new MemoryRepository();
-  readonly archive = new RecordArchive(this.repository, FINGERPRINT);
-  archiver = this.newArchiver();
-
-  /** Both logs have ten archived records. */
-  static async begun(): Promise<Setup> {
-    const setup = new Setup();
-    for (const logId of [0, 1]) setup.logs.append(logId, 10);
-    await setup.catchUp();
-    return setup;
-  }
-
-  newArchiver(): Archiver {
-    return new Archiver(this.logs.deps(this.repository), { isFollower: true });
-  }
-
-  async catchUp(archiver = this.archiver): Promise<Round> {
-    for (;;) {
-      this.logs.now += 1;
-      const round = await archiver.runRound();
-      if (!round.hasMore) return round;
-    }
-  }
-
-  async archived(logId: number, history = 1): Promise<ArchivedRecord[]> {
-    return await readAll(await this.archive.open(history), logId);
-  }
-}
-
-test('holds one large record at a time, however many logs have one', async () => {
-  const setup = await Setup.begun();
-  for (const logId of [0, 1]) {
-    setup.logs.append(logId, 1, { bytes: 9_000_000 });
-    setup.logs.append(logId, 2);
-  }
-  const first = await setup.archiver.runRound();
-  expect(first).toMatchObject({ records: 1, hasMore: true, obstacles: [] });
-  await setup.catchUp();
-  for (const logId of [0, 1]) expect(await setup.archived(logId)).toHaveLength(13);
-});
+import { Setup } from '../../../support/restate/archiverSetup.ts';
+import type { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';
+import { keysWith } from '../../../support/restateRecords.ts';
 
 test('archives committed records across reconfigurations, and none that is only stored', async () => {
   const setup = await Setup.begun();
@@ -250,12 +203,12 @@ test('the number of objects does not grow with the number of rounds', async () =
 
 test('a single run archives a backlog in bounded steps, up to the tails', async () => {
   const { logs, repository, archive } = new Setup();
-  logs.append(0, 50, { bytes: 100_000 });
+  logs.append(0, 200, { bytes: 100_000 });
   const steps: number[] = [];
   const { history, records } = await archiveNow(logs.deps(repository), (count) => steps.push(count));
-  expect({ records, followedAt: history.followedAt }).toEqual({ records: 50, followedAt: undefined });
-  expect(Math.max(...steps.map((count, index) => count - (steps[index - 1] ?? 0)))).toBeLessThan(25);
-  expect((await archive.open(1)).history.logs[0]).toMatchObject({ from: 1n, next: 51n });
+  expect({ records, followedAt: history.followedAt }).toEqual({ records: 200, followedAt: undefined });
+  expect(Math.max(...steps.map((count, index) => count - (steps[index - 1] ?? 0)))).toBeLessThan(85);
+  expect((await archive.open(1)).history.logs[0]).toMatchObject({ from: 1n, next: 201n });
 });
 
 test('the cached versions change with the chains and with a node’s reachability, and expire', async () => {

@@ -1,8 +1,9 @@
-import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import { fromJSON, type MessageTypeDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError } from '../../../../core/errors.ts';
 import { translate } from '../client.ts';
-import { UncompressedReplies } from '../uncompressedReplies.ts';
+import type { Endpoint } from '../dialer.ts';
+import { type MessageStream, openChannelStream, openDirectStream, type StreamListener } from './streams.ts';
 
 /** Restate 1.6 to 1.8 speak this version. The messages of other versions are encoded differently. */
 const PROTOCOL_VERSION = 3;
@@ -14,7 +15,6 @@ const OWN_NODE = { id: 4_000_000, generation: 1 };
 const FORWARD = 2;
 /** The signal that a node sends on every connection when it shuts down gracefully. */
 const SHUTDOWN = 1;
-const PATH = '/restate.core_node_svc.CoreNodeSvc/CreateConnection';
 
 const field = (id: number, type: string): { id: number; type: string } => ({ id, type });
 
@@ -83,6 +83,15 @@ export interface FabricCall {
   readonly changes: boolean;
   /** Replaces the timeout of the connection. */
   readonly timeoutMs?: number | undefined;
+  /** A larger reply is discarded, and the call throws `OversizedReply`. */
+  readonly maxReplyBytes?: number | undefined;
+}
+
+export class OversizedReply extends Error {}
+
+interface PendingCall {
+  readonly settle: (outcome: IncomingFrame | Error) => void;
+  readonly maxReplyBytes: number;
 }
 
 /**
@@ -108,22 +117,23 @@ interface Target {
 
 /**
  * One stream of Restate's node-to-node protocol, the fabric. It is internal to Restate, and the only way to
- * read or store records. A node accepts the connection only after it has joined its cluster. All failures are
- * `PortError`s.
+ * read or store records. A node accepts the connection only after it has joined its cluster. All failures except
+ * `OversizedReply` are `PortError`s.
  */
 export class FabricConnection {
   /** The id of the node at the other end. */
   nodeId: number | undefined;
   /** Whether that node has announced that its process is shutting down. */
   hasAnnouncedShutdown = false;
-  readonly #stream: ClientDuplexStream<object, IncomingFrame>;
+  readonly #stream: MessageStream;
   readonly #target: Target;
-  readonly #pending = new Map<number, (outcome: IncomingFrame | Error) => void>();
+  readonly #pending = new Map<number, PendingCall>();
   #lastId = HANDSHAKE;
   #failure: Error | undefined;
 
-  static async open(client: Client, target: Target): Promise<FabricConnection> {
-    const connection = new FabricConnection(client, target);
+  /** Connects over an existing channel, or directly to an endpoint. */
+  static async open(route: Client | Endpoint, target: Target): Promise<FabricConnection> {
+    const connection = new FabricConnection(route, target);
     try {
       await connection.#shakeHands();
       return connection;
@@ -133,36 +143,26 @@ export class FabricConnection {
     }
   }
 
-  private constructor(client: Client, target: Target) {
+  private constructor(route: Client | Endpoint, target: Target) {
     this.#target = target;
-    this.#stream = client.makeBidiStreamRequest(
-      PATH,
-      FRAME.serialize,
-      FRAME.deserialize,
-      new UncompressedReplies(),
-    );
-    this.#stream.on('data', (frame: IncomingFrame) => {
-      this.nodeId ??= frame.welcome?.node?.id;
-      if (frame.control?.signal === SHUTDOWN) {
-        this.hasAnnouncedShutdown = true;
-        // The node waits for its peers to end their streams before it exits.
-        if (this.#pending.size === 0) this.close();
-      }
-      const id = frame.welcome === undefined ? frame.datagram?.reply?.id : HANDSHAKE;
-      if (id !== undefined) this.#pending.get(id)?.(frame);
-    });
-    this.#stream.on('error', (error) => this.#fail(error));
-    this.#stream.on('end', () => this.#fail(new Error('the node closed the connection')));
+    const listener: StreamListener = {
+      accepts: (start, size) => this.#accepts(start, size),
+      receive: (message) => this.#receive(FRAME.deserialize(message)),
+      fail: (error) => this.#fail(error),
+    };
+    this.#stream =
+      'dialled' in route ? openDirectStream(route, listener) : openChannelStream(route, listener);
   }
 
   get isOpen(): boolean {
     return this.#failure === undefined;
   }
 
-  async call({ service, type, sortCode, payload, changes, timeoutMs }: FabricCall): Promise<Uint8Array> {
+  async call(request: FabricCall): Promise<Uint8Array> {
+    const { service, type, sortCode, payload, changes } = request;
     this.#lastId += 1;
     const call = { id: this.#lastId, service, type, sortCode: sortCode.toString(), payload };
-    const { datagram } = await this.#exchange(call.id, { datagram: { call } }, { type, changes, timeoutMs });
+    const { datagram } = await this.#exchange(call.id, { datagram: { call } }, request);
     const { status, payload: reply = new Uint8Array() } = datagram?.reply ?? {};
     if (status === undefined) return reply;
     const subject = `restate ${type} at ${this.#target.address}`;
@@ -177,8 +177,28 @@ export class FabricConnection {
 
   close(): void {
     this.#fail(new Error('the connection was closed'));
-    this.#stream.end();
-    this.#stream.cancel();
+    this.#stream.close();
+  }
+
+  /** Declines a reply that is too large, or whose call has timed out. */
+  #accepts(start: Buffer, size: number): boolean {
+    const id = peekReplyId(start);
+    if (id === undefined) return true;
+    const call = this.#pending.get(id);
+    if (call !== undefined && size <= call.maxReplyBytes) return true;
+    call?.settle(new OversizedReply(`the reply has ${size} bytes`));
+    return false;
+  }
+
+  #receive(frame: IncomingFrame): void {
+    this.nodeId ??= frame.welcome?.node?.id;
+    if (frame.control?.signal === SHUTDOWN) {
+      this.hasAnnouncedShutdown = true;
+      // The node waits for its peers to end their streams before it exits.
+      if (this.#pending.size === 0) this.close();
+    }
+    const id = frame.welcome === undefined ? frame.datagram?.reply?.id : HANDSHAKE;
+    if (id !== undefined) this.#pending.get(id)?.settle(frame);
   }
 
   async #shakeHands(): Promise<void> {
@@ -210,8 +230,9 @@ export class FabricConnection {
   #exchange(
     id: number,
     frame: object,
-    { type, changes, timeoutMs = this.#target.timeoutMs }: Pick<FabricCall, 'type' | 'changes' | 'timeoutMs'>,
+    call: Pick<FabricCall, 'type' | 'changes' | 'timeoutMs' | 'maxReplyBytes'>,
   ): Promise<IncomingFrame> {
+    const { type, changes, timeoutMs = this.#target.timeoutMs, maxReplyBytes = Infinity } = call;
     const { address } = this.#target;
     const subject = `${type} at ${address}`;
     return new Promise((resolve, reject) => {
@@ -223,22 +244,44 @@ export class FabricConnection {
         else resolve(outcome);
       };
       if (this.#failure !== undefined) return settle(this.#failure);
-      this.#pending.set(id, settle);
-      this.#stream.write({ header: {}, ...frame });
+      this.#pending.set(id, { settle, maxReplyBytes });
+      this.#stream.send(FRAME.serialize({ header: {}, ...frame }));
     });
   }
 
   #fail(error: Error): void {
     this.#failure ??= error;
-    for (const settle of this.#pending.values()) settle(this.#failure);
+    for (const { settle } of this.#pending.values()) settle(this.#failure);
   }
 }
 
 function toPortError(error: Error, call: { readonly subject: string; readonly changes: boolean }): Error {
   const translated = translate(call, error);
-  if (translated instanceof PortError) return translated;
+  if (translated instanceof PortError || translated instanceof OversizedReply) return translated;
   return new PortError(call.changes ? 'outcomeUnknown' : 'unavailable', {
     subject: `restate ${call.subject}`,
     message: error.message,
   });
+}
+
+/** The Protobuf keys of the fields that precede a reply's payload: the field's number and its wire type. */
+const KEY = { header: (1 << 3) | 2, datagram: (5 << 3) | 2, reply: (2 << 3) | 2, id: 1 << 3 } as const;
+
+/** Reads the id of a reply from the start of its frame. Returns `undefined` for any other frame. */
+function peekReplyId(start: Buffer): number | undefined {
+  let at = 0;
+  /** Reads the varint after a key, which is the value of a number and the length of a message. */
+  const readField = (key: number): number | undefined => {
+    if (start[at] !== key) return undefined;
+    at += 1;
+    for (let value = 0, weight = 1; at < start.length; weight *= 128) {
+      const byte = start.readUInt8(at++);
+      value += (byte & 127) * weight;
+      if (byte < 128) return value;
+    }
+    return undefined;
+  };
+  const headerBytes = readField(KEY.header) ?? 0;
+  at += headerBytes;
+  return readField(KEY.datagram) && readField(KEY.reply) ? readField(KEY.id) : undefined;
 }

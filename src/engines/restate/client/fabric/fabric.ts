@@ -11,7 +11,7 @@ import { readFlexbuffer } from '../../format/flexbufferReader.ts';
 import { encodeFlexbuffers, recordIn } from '../../format/flexbuffers.ts';
 import { encodeStoredRecords } from '../../format/storedRecords.ts';
 import type { RestateClient } from '../client.ts';
-import { type FabricCall, FabricConnection } from './connection.ts';
+import { type FabricCall, FabricConnection, OversizedReply } from './connection.ts';
 
 const SERVICE = {
   logServerData: 26,
@@ -32,12 +32,16 @@ const STATUSES = [
   'out of bounds',
   'malformed',
 ];
+const READ = 'GetRecords';
 const READ_BYTES = 4 * 1024 * 1024;
 /** A log-server declines the first call for a loglet while it loads it. */
 const TRIES = 5;
 const RETRY_MS = 100;
 
-/** Reads and writes the records of a cluster through its fabric, with one connection to each node. */
+/**
+ * Reads and writes the records of a cluster through its fabric. Reads have their own connection to each node,
+ * so that a large reply delays no other call.
+ */
 export class Fabric implements RecordAccess {
   readonly #client: RestateClient;
   readonly #timeoutMs: number;
@@ -49,7 +53,7 @@ export class Fabric implements RecordAccess {
   }
 
   async read(...[address, range]: Parameters<RecordAccess['read']>): Promise<RecordBatch> {
-    const { logletId, from, to, maxBytes = READ_BYTES, previousBytes } = range;
+    const { logletId, from, to, maxBytes = READ_BYTES, previousBytes, maxReplyBytes } = range;
     // A log-server always returns the first record, whatever its size, so a strict read begins one record
     // early.
     const isStrict = previousBytes !== undefined && from > 1n;
@@ -59,10 +63,16 @@ export class Fabric implements RecordAccess {
       [4, isStrict ? from - 1n : from],
       [5, to],
     ];
-    const call = { service: SERVICE.logServerData, type: 'GetRecords', changes: false };
+    const call = { service: SERVICE.logServerData, type: READ, changes: false, maxReplyBytes };
     const payload = encodeMessage(fields);
-    const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
-    return decoded(address, () => decodeBatch(reply, range));
+    try {
+      const reply = await this.#callLogServer(address, { ...call, sortCode: logletId, payload }, ['ok']);
+      return decoded(address, () => decodeBatch(reply, range));
+    } catch (error) {
+      if (!(error instanceof OversizedReply)) throw error;
+      collectBuffersPromptly();
+      return { records: [], next: from, isFull: true, isOversized: true };
+    }
   }
 
   async askSequencer(address: string, logletId: bigint): ReturnType<RecordAccess['askSequencer']> {
@@ -194,7 +204,7 @@ export class Fabric implements RecordAccess {
   }
 
   async #call(address: string, call: FabricCall): Promise<Message> {
-    const connection = await this.#connect(address);
+    const connection = await this.#connect(address, call.type === READ);
     const reply = await retry(
       systemClock,
       { attempts: TRIES, everyMs: RETRY_MS },
@@ -206,19 +216,21 @@ export class Fabric implements RecordAccess {
   }
 
   /** Replaces a connection that has failed, because a recovery restarts nodes. */
-  #connect(address: string): Promise<FabricConnection> {
-    const reopen = (): Promise<FabricConnection> => this.#open(address);
+  #connect(address: string, isForReads = false): Promise<FabricConnection> {
+    const key = `${address} ${isForReads}`;
+    const reopen = (): Promise<FabricConnection> => this.#open(address, isForReads);
     const connection =
-      this.#connections.get(address)?.then((known) => (known.isOpen ? known : reopen()), reopen) ?? reopen();
-    this.#connections.set(address, connection);
+      this.#connections.get(key)?.then((known) => (known.isOpen ? known : reopen()), reopen) ?? reopen();
+    this.#connections.set(key, connection);
     return connection;
   }
 
-  async #open(address: string): Promise<FabricConnection> {
+  async #open(address: string, isForReads: boolean): Promise<FabricConnection> {
     const { cluster_name: clusterName } = await this.#client.ask<{ cluster_name: string }>(address, {
       method: 'node_ctl_svc.NodeCtlSvc/GetIdent',
     });
-    return await FabricConnection.open(await this.#client.channel(address), {
+    const endpoint = isForReads ? await this.#client.directEndpoint(address) : undefined;
+    return await FabricConnection.open(endpoint ?? (await this.#client.channel(address)), {
       address,
       clusterName,
       timeoutMs: this.#timeoutMs,

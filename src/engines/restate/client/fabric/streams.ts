@@ -1,0 +1,116 @@
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { connect as connectSocket } from 'node:net';
+import { unescape as decodePercents } from 'node:querystring';
+import { type Client, status } from '@grpc/grpc-js';
+import { socketPath } from '../../../../config/restateAddresses.ts';
+import type { Endpoint } from '../dialer.ts';
+import { UncompressedReplies } from '../uncompressedReplies.ts';
+import { type MessageListener, MessageReader, PREFIX_BYTES } from './messageReader.ts';
+
+/** The bidirectional gRPC stream that carries a fabric connection. */
+export interface MessageStream {
+  send(message: Buffer): void;
+  close(): void;
+}
+
+export interface StreamListener extends MessageListener {
+  /** May be called more than once. The first error is the cause. */
+  fail(error: Error): void;
+}
+
+const PATH = '/restate.core_node_svc.CoreNodeSvc/CreateConnection';
+const CLOSED = 'the node closed the connection';
+/** The largest record arrives in one round trip. Nothing is queued here, so the window costs no memory. */
+const WINDOW_BYTES = 64 * 1024 * 1024;
+/** With HTTP/2's default, every 16 KiB would cost a callback. */
+const FRAME_BYTES = 1024 * 1024;
+const HTTP_STATUSES: Readonly<Record<string, status>> = {
+  401: status.UNAUTHENTICATED,
+  403: status.PERMISSION_DENIED,
+  404: status.UNIMPLEMENTED,
+};
+
+/** Opens the stream on a channel of grpc-js. */
+export function openChannelStream(client: Client, listener: StreamListener): MessageStream {
+  const unchanged = (bytes: Buffer): Buffer => bytes;
+  const stream = client.makeBidiStreamRequest(PATH, unchanged, unchanged, new UncompressedReplies());
+  stream.on('data', (message: Buffer) => {
+    try {
+      if (listener.accepts(message, message.length)) listener.receive(message);
+    } catch (error) {
+      listener.fail(error as Error);
+      stream.cancel();
+    }
+  });
+  stream.on('error', (error) => listener.fail(error));
+  stream.on('end', () => listener.fail(new Error(CLOSED)));
+  return {
+    send: (message) => void stream.write(message),
+    close: () => stream.end().cancel(),
+  };
+}
+
+/**
+ * Opens the stream on an HTTP/2 connection of its own. This is for large replies: grpc-js holds each message
+ * twice, retains one copy until the next message, and cannot discard a message before all of it has arrived.
+ */
+export function openDirectStream(endpoint: Endpoint, listener: StreamListener): MessageStream {
+  const session = openSession(endpoint);
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': PATH,
+    ...(endpoint.tls?.servername !== undefined && { ':authority': endpoint.tls.servername }),
+    'content-type': 'application/grpc',
+    'grpc-accept-encoding': 'identity',
+    te: 'trailers',
+  });
+  const fail = (error: Error): void => {
+    listener.fail(error);
+    session.destroy();
+  };
+  const checkStatus = (headers: IncomingHttpHeaders): void => {
+    const failure = readFailure(headers);
+    if (failure !== undefined) fail(failure);
+  };
+  const reader = new MessageReader(listener);
+  session.on('error', fail);
+  stream.on('error', fail).on('response', checkStatus).on('trailers', checkStatus);
+  for (const event of ['end', 'close']) stream.on(event, () => fail(new Error(CLOSED)));
+  stream.on('data', (piece: Buffer) => {
+    try {
+      reader.write(piece);
+    } catch (error) {
+      fail(error as Error);
+    }
+  });
+  return {
+    send(message) {
+      const prefix = Buffer.alloc(PREFIX_BYTES);
+      prefix.writeUInt32BE(message.length, 1);
+      stream.write(Buffer.concat([prefix, message]));
+    },
+    close: () => session.destroy(),
+  };
+}
+
+function openSession({ dialled, tls }: Endpoint): ClientHttp2Session {
+  const path = socketPath(dialled);
+  const session = connect(path === undefined ? dialled : 'http://localhost', {
+    ...tls,
+    ...(path !== undefined && { createConnection: () => connectSocket(path) }),
+    settings: { initialWindowSize: WINDOW_BYTES, maxFrameSize: FRAME_BYTES },
+  });
+  return session.once('connect', () => session.destroyed || session.setLocalWindowSize(WINDOW_BYTES));
+}
+
+/** Returns the failure that headers or trailers report, in the form that grpc-js gives it. */
+function readFailure(headers: IncomingHttpHeaders): Error | undefined {
+  const http = String(headers[':status'] ?? 200);
+  const implied = http === '200' ? status.OK : (HTTP_STATUSES[http] ?? status.UNAVAILABLE);
+  const code = Number(headers['grpc-status'] ?? implied);
+  if (code === status.OK) return undefined;
+  const details = decodePercents(
+    String(headers['grpc-message'] ?? `HTTP status ${http}, gRPC status ${code}`),
+  );
+  return Object.assign(new Error(details), { code, details });
+}
