@@ -200,7 +200,7 @@ function openChannel({ dialled, tls }: Endpoint): Client {
     'grpc-node.flow_control_window': WINDOW_BYTES,
     // Keep the backoff short, so that a node is reachable as soon as it comes back.
     'grpc.initial_reconnect_backoff_ms': 100,
-    'grpc.max_reconnect_backoff_ms': 1_000,
+    'grpc.max_reconnect_backoff_ms': 250,
     ...(tls?.servername !== undefined && { 'grpc.ssl_target_name_override': tls.servername }),
   });
 }
