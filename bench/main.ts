@@ -130,6 +130,12 @@ async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> 
     const setting = await createSetting(benchmark.name, cleanups);
     const outcome = await benchmark.run(setting);
     await keep(benchmark.name, { quick: values.quick, machine, ...outcome });
+    if (values.write)
+      await writeResults(
+        new Map([[benchmark.name, outcome]]),
+        machine,
+        BENCHMARKS.map(({ name }) => name),
+      );
     setting.say(`done in ${((performance.now() - began) / 1_000).toFixed(0)} s`);
     return outcome;
   } finally {
@@ -182,12 +188,6 @@ async function main(): Promise<number> {
   const outcomes = new Map(results.flat());
   const about = aboutOf(machine);
   process.stdout.write(`${tableOf(outcomes)}\n${about}\n`);
-  if (values.write)
-    await writeResults(
-      outcomes,
-      machine,
-      BENCHMARKS.map(({ name }) => name),
-    );
   return broke;
 }
 

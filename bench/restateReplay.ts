@@ -1,4 +1,4 @@
-import { cp, rm } from 'node:fs/promises';
+import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sumBy } from '../src/core/compare.ts';
@@ -6,15 +6,15 @@ import { restateClusterAt } from '../src/engines/restate/connect.ts';
 import { openS3Repository } from '../src/repository/backends/s3/s3.ts';
 import { listed } from '../src/repository/repository.ts';
 import type { Benchmark, Setting } from './harness/benchmark.ts';
-import { statisticsOf, timed } from './harness/measure.ts';
+import { statisticsOf } from './harness/measure.ts';
 import { type Ran, vlogDr } from './harness/programs.ts';
 import { describePayment, RestateCalls } from './harness/restateCalls.ts';
 import { RestateFollower } from './harness/restateFollower.ts';
 import {
-  awaitState,
   describeRestore,
   type Lab,
   markState,
+  measureOwnRecovery,
   measureRestore,
   PARTITIONS,
   post,
@@ -134,10 +134,9 @@ async function readState({ admin }: Lab): Promise<string> {
   return JSON.stringify(await post(`${admin}/query`, JSON.stringify({ query })));
 }
 
-/** Returns a function that puts back the snapshots, and the node's data without its partition store. */
+/** Returns a function that puts back the snapshots and the node's data. */
 async function saveOriginal({ dir, defer }: Setting, lab: Lab): Promise<() => Promise<void>> {
   const [data, saved] = [join(lab.dir, 'data', 'n1'), join(dir, 'original')];
-  await rm(join(data, 'n1', 'db'), { recursive: true });
   await cp(data, saved, { recursive: true });
   const destination = await openS3Repository(`s3://${lab.s3.bucket}/snapshots`, lab.s3);
   defer(() => destination.close());
@@ -156,7 +155,7 @@ interface Round extends Restored {
 }
 
 async function measureRound(lab: Lab, state: string): Promise<Round> {
-  const ownMs = await timed(() => Promise.all([lab.sandbox('start', 'n1'), awaitState(lab)]));
+  const ownMs = await measureOwnRecovery(lab);
   await wipe(lab);
   const plan = await vlogDr(['restore', '--to', 'latest', '--json', '--config', lab.configFile]);
   const restored = await measureRestore(lab, 'latest');

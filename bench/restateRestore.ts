@@ -16,6 +16,7 @@ import {
   describeRestore,
   type Lab,
   markState,
+  measureOwnRecovery,
   measureRestore,
   PARTITIONS,
   POLLING,
@@ -72,6 +73,8 @@ export const restateRestore: Benchmark = {
       lines: [
         { ...answered, goal: { says: `≤ ${GOAL} ×`, met: answered.ratio <= GOAL } },
         await compare('until the command ends', ({ restore }) => restore.ms),
+        await compare('loaded by Restate alone, without any check', ({ ownMs }) => ownMs),
+        await compare('the same, plus one download', ({ ownMs, downloadMs }) => ownMs + downloadMs),
       ],
       notes: [`The restore used at most ${Math.round(residentMb)} MB of memory.`],
     };
@@ -100,6 +103,7 @@ async function createPoint({ address, configFile }: Lab): Promise<void> {
 
 interface Round extends Restored {
   readonly downloadMs: number;
+  readonly ownMs: number;
   readonly startMs: number;
   readonly bytes: number;
 }
@@ -116,7 +120,8 @@ async function measureRound(lab: Lab, sends: number): Promise<Round> {
   await sandbox('kill', 'n1');
   const download = await measureDownload(s3);
   const startMs = await timed(() => Promise.all([sandbox('start', 'n1'), awaitState(lab)]));
-  return { ...restored, startMs, ...download };
+  await sandbox('kill', 'n1');
+  return { ...restored, startMs, ownMs: await measureOwnRecovery(lab), ...download };
 }
 
 async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | 'bytes'>> {

@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request } from 'undici';
 import { parse, stringify } from 'yaml';
@@ -91,6 +91,12 @@ export async function wipe({ sandbox, s3 }: Lab): Promise<void> {
 
 function listSteps({ stdout }: Ran): StepReport[] {
   return (JSON.parse(stdout) as { steps: StepReport[] }).steps;
+}
+
+/** Times the start of the stopped node without its partition store, which it rebuilds by itself. */
+export async function measureOwnRecovery(lab: Lab): Promise<number> {
+  await rm(join(lab.dir, 'data', 'n1', 'n1', 'db'), { recursive: true });
+  return await timed(() => Promise.all([lab.sandbox('start', 'n1'), awaitState(lab)]));
 }
 
 export interface Restored {
