@@ -1,5 +1,6 @@
 import { findExtent, type History } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { withRoomFor } from '../../../system/garbage.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { type BaseRef, Bases, listChunks } from '../bases/bases.ts';
@@ -93,7 +94,10 @@ export class ArchiveCheck {
     for (const key of this.#outlines.keys()) if (!keys.has(key)) this.#outlines.delete(key);
     this.#chunks = bases.length === 0 ? new Set() : await this.#bases.storedChunks();
     const checked = await TaskPool.each(await archive.listNumbers(), PARALLEL_REQUESTS, async (number) => {
-      const { history, ...loaded } = await loadHistory(archive.repository, archive.keys(number), 'summary');
+      // The summary downloads batches, which may hold large records.
+      const { history, ...loaded } = await withRoomFor(Infinity, () =>
+        loadHistory(archive.repository, archive.keys(number), 'summary'),
+      );
       const found = history && (await this.#checkHistory({ ...loaded, history }, bases));
       return { history, ...found, problems: [...loaded.problems, ...(found?.problems ?? [])] };
     });
