@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError, isFailure, PortError } from '../../core/errors.ts';
@@ -39,6 +40,8 @@ export interface Call {
   readonly timeoutMs?: number;
   /** Multiplies the default timeout, for a request that carries many calls. */
   readonly timeoutFactor?: number;
+  /** Whether a server with call streams accepts the call on one. */
+  readonly isStreamable?: boolean;
 }
 
 export interface Reply {
@@ -48,11 +51,14 @@ export interface Reply {
 
 const NONE: Credentials = {};
 
+/** Below the server's own limit, so that a connection is never used while the server closes it. */
+export const KEEP_ALIVE_MS = 30_000;
+
 /** Keep-alive connections to one server. Each new connection uses the current credentials. */
 export class Connection {
   readonly #origin: string;
   readonly #isOverheard: boolean;
-  readonly #credentials: () => Credentials;
+  readonly credentials: () => Credentials;
   readonly #agent: Agent;
   readonly #timeoutMs: number;
   #hasAnswered = false;
@@ -61,15 +67,14 @@ export class Connection {
     const { url, requestTimeoutMs, credentials = () => NONE, connections } = options;
     this.#origin = parseSocketPath(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
     this.#isOverheard = isOverheard(this.#origin);
-    this.#credentials = credentials;
+    this.credentials = credentials;
     this.#timeoutMs = requestTimeoutMs;
     this.#agent = new Agent({
       connect: createConnector(options, credentials),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
       ...(connections !== undefined && { connections }),
-      // Below the server's own limit, so that a connection is never used while the server closes it.
-      keepAliveTimeout: 30_000,
+      keepAliveTimeout: KEEP_ALIVE_MS,
       keepAliveMaxTimeout: 60_000,
     });
   }
@@ -77,6 +82,15 @@ export class Connection {
   /** Sends a request whose response is read as a stream. */
   request(call: Call) {
     return this.#agent.request(this.#requestOptions(call));
+  }
+
+  /** Switches a connection to another protocol. The caller must close the socket. */
+  async upgrade(path: string, protocol: string): Promise<Socket> {
+    const { socket } = await this.#agent.upgrade({
+      ...this.#requestOptions({ subject: protocol, path }),
+      protocol,
+    });
+    return socket as Socket;
   }
 
   /**
@@ -125,7 +139,7 @@ export class Connection {
   }
 
   #requestOptions({ path, body, timeoutMs, timeoutFactor, accept, contentType = 'application/json' }: Call) {
-    const { token } = this.#credentials();
+    const { token } = this.credentials();
     if (token !== undefined && this.#isOverheard) throw overheard(this.#origin);
     const headers = {
       ...(accept === undefined ? {} : { accept }),

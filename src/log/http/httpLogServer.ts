@@ -316,13 +316,14 @@ export class HttpLogServer implements LogServer {
     return { subject: `${this.serverId} ${what}`, path };
   }
 
-  #framed(what: string, logletId: LogletId, frame: Frame, query: object = {}): Call {
+  #framed(what: 'append' | 'store' | 'repair', logletId: LogletId, frame: Frame, query: object = {}): Call {
     return {
       subject: `${this.serverId} ${what}`,
       path: logletPath(logletId, what, query),
       body: encodeFrame(frame),
       contentType: FRAME_TYPE,
       changes: true,
+      isStreamable: what !== 'repair',
     };
   }
 }

@@ -6,6 +6,7 @@ import { Semaphore } from '../../system/concurrency.ts';
 import type { Answer } from '../logServer.ts';
 import { isUnsupportedCall, upgradeDamageLists } from '../wire/earlierReplies.ts';
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
+import { StreamKeeper } from './callStream.ts';
 import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } from './connection.ts';
 
 export interface TransportOptions
@@ -31,6 +32,7 @@ export class Transport {
   readonly #timeoutMs: number;
   readonly #connection: Connection;
   readonly #behind: Connection;
+  readonly #streams: StreamKeeper;
   readonly #silence: Silence | undefined;
   /**
    * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a
@@ -44,6 +46,7 @@ export class Transport {
     this.#timeoutMs = options.requestTimeoutMs;
     this.#connection = new Connection({ ...options, connections: CONNECTIONS.own });
     this.#behind = new Connection({ ...options, connections: CONNECTIONS.behind });
+    this.#streams = new StreamKeeper(this.#behind, this.#timeoutMs);
   }
 
   /** Returns a response with status 200 or 409 (a refusal). Throws for any other status. */
@@ -57,7 +60,8 @@ export class Transport {
     if (this.#silence?.lasts) throw unsent(call);
     const answersBefore = this.#silence?.answers;
     try {
-      const reply = await connection.ask(call, call.timeoutMs ?? (call.timeoutFactor ?? 1) * this.#timeoutMs);
+      const withinMs = call.timeoutMs ?? (call.timeoutFactor ?? 1) * this.#timeoutMs;
+      const reply = await this.#streams.ask(call, withinMs, connection);
       this.#silence?.answered();
       return assertAnswered(call, reply);
     } catch (error) {
@@ -96,6 +100,7 @@ export class Transport {
 
   async close(): Promise<void> {
     await Promise.all([this.#connection.close(), this.#behind.close()]);
+    this.#streams.close();
   }
 }
 

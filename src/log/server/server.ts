@@ -4,6 +4,7 @@ import type { Incarnation, ServerId, StoreId } from '../../core/ids.ts';
 import { newHttpServer, type Serving } from '../serving/httpServer.ts';
 import type { BatchObserver } from './groupCommit.ts';
 import { addRoutes, failureReply } from './http/routes.ts';
+import { addStreamedRoutes, type CallObserver } from './http/streamedRoutes.ts';
 import { openStore, type StoreOptions } from './lmdb/open.ts';
 import { LogServerNode, type NodeOptions } from './node.ts';
 
@@ -31,11 +32,12 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
   const store = await openStore(options);
   // Each server has its own Prometheus registry, because several may run in one process.
   const registry = new Registry();
-  countRequests(registry, server.routes);
+  const countStreamed = countRequests(registry, server.routes);
   const node = new LogServerNode({ ...options, store, observe: countBatches(registry) });
   try {
     addGauges(registry, node);
     addRoutes(server, node, registry);
+    addStreamedRoutes(server, node, countStreamed);
     return {
       url: await server.listen(),
       serverId: options.serverId,
@@ -57,12 +59,20 @@ function metric(registry: Registry, name: string, help: string) {
   return { name: `vlog_dr_logserver_${name}`, help, registers: [registry] };
 }
 
-function countRequests(registry: Registry, server: FastifyInstance): void {
+/** Counts the server's requests, and returns the function that counts a call on a stream. */
+function countRequests(registry: Registry, server: FastifyInstance): CallObserver {
   const described = metric(registry, 'requests_total', 'Answered requests. Status 409 is a refusal.');
   const requests = new Counter({ ...described, labelNames: ['route', 'status'] });
   server.addHook('onResponse', async (request, reply) => {
     requests.inc({ route: request.routeOptions.url ?? 'unknown', status: reply.statusCode });
   });
+  const streamed = new Counter(
+    metric(registry, 'streamed_requests_total', 'Answered requests that arrived on a call stream.'),
+  );
+  return (route, status) => {
+    requests.inc({ route, status });
+    streamed.inc();
+  };
 }
 
 function countBatches(registry: Registry): BatchObserver {

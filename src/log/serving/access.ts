@@ -112,6 +112,8 @@ declare module 'fastify' {
   }
 }
 
+type Caller = Pick<FastifyRequest, 'who' | 'socket'>;
+
 /** The outcome of a change, with any further details. */
 export type Outcome = { readonly outcome: 'done' | 'refused' | 'denied' | 'unknown' } & Readonly<
   Record<string, unknown>
@@ -151,12 +153,12 @@ export class Audit {
   }
 
   /** Records a call that the client was not authorized to make. */
-  denied(request: FastifyRequest): void {
-    const call = request.routeOptions.url?.split('/').at(-1);
+  denied(request: Caller, route: string | undefined): void {
+    const call = route?.split('/').at(-1);
     this.#line(request, { id: randomUUID(), call, outcome: 'denied' });
   }
 
-  #line(request: FastifyRequest, fields: object): void {
+  #line(request: Caller, fields: object): void {
     const { remoteAddress, remotePort } = request.socket;
     const from = remoteAddress === undefined ? 'unix socket' : `${remoteAddress} ${remotePort}`;
     const at = new Date(this.#clock.now()).toISOString();

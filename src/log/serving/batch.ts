@@ -3,7 +3,8 @@ import type { FastifyReply } from 'fastify';
 import { toJson } from '../../core/codec/common.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { encodeBatchLine } from '../wire/batch.ts';
-import type { CallReply, HttpServer } from './httpServer.ts';
+import type { CallReply } from './callStream.ts';
+import type { HttpServer } from './httpServer.ts';
 
 interface Batch {
   readonly calls: readonly unknown[];

@@ -1,13 +1,16 @@
 import { chmod, lstat, rm } from 'node:fs/promises';
+import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { TLSSocket, Server as TlsServer } from 'node:tls';
-import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify';
+import { type FastifyInstance, type FastifyReply, fastify } from 'fastify';
 import { toJson } from '../../core/codec/common.ts';
 import { DrError, type PortFailure } from '../../core/errors.ts';
 import { isLoopback } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
 import { type Access, Audit, type Role } from './access.ts';
+import { type CallReply, IDLE_TIMEOUT_MS, ServedStream, StreamAwareRequest } from './callStream.ts';
 
 /** All values are in PEM format. */
 export interface ServerTls {
@@ -47,11 +50,24 @@ interface Kind {
   readonly failureReply: (error: unknown) => CallReply;
 }
 
+/** A route without a role is open to every client that can reach the server. */
+interface GuardedRoute {
+  readonly url?: string | undefined;
+  readonly role?: Role | undefined;
+}
+
+/** Runs one call of the stream that `opening` requested. It reports a failure as a reply, and never throws. */
+type StreamHandler = (opening: IncomingMessage, path: string, body: Buffer) => Promise<CallReply>;
+
 export interface HttpServer {
   readonly routes: FastifyInstance;
   readonly audit: Audit;
   /** Encodes an error as the error handler does, and reports it if it is the server's fault. */
   readonly toFailureReply: Kind['failureReply'];
+  /** Returns the client's name for logs, or throws `BadRequest` if the client may not use the route. */
+  authorize(request: IncomingMessage, route: GuardedRoute): string;
+  /** Lets a client with any role open a call stream. The handler must authorize each call. */
+  acceptStreams(handle: StreamHandler): void;
   /** Starts listening, and returns the server's address. */
   listen(): Promise<string>;
   /** Finishes the requests in progress. A client that never completes its request is disconnected. */
@@ -73,20 +89,56 @@ export function newHttpServer(serving: Serving, kind: Kind): HttpServer {
   };
   const server = newFastify(serving, { ...kind, failureReply: toFailureReply });
   const audit = new Audit(kind.name, serving.clock, serving.audit ?? (() => {}));
-  guardRequests(server, serving, audit);
+  const authorize = newGuard(serving, audit);
+  server.decorateRequest('who', 'local');
+  server.addHook('onRequest', async (request) => {
+    request.who = authorize(request.raw, request.routeOptions.config);
+  });
+  const streams = new Set<ServedStream>();
+  let isClosing = false;
   return {
     routes: server,
     audit,
     toFailureReply,
+    authorize,
+    acceptStreams(handle) {
+      server.server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+        socket.on('error', () => socket.destroy());
+        try {
+          authorize(request, { role: 'monitor' });
+        } catch (error) {
+          return refuseUpgrade(socket, toFailureReply(error));
+        }
+        if (head.length > 0) socket.unshift(head);
+        const stream = new ServedStream(socket, (path, body) => handle(request, path, body));
+        streams.add(stream);
+        socket.on('close', () => streams.delete(stream));
+        if (isClosing) stream.finish();
+      });
+    },
     listen: () => listen(server, serving, kind),
     async close() {
+      isClosing = true;
+      for (const stream of streams) stream.finish();
       const closed = new AbortController();
       const closing = server.close().then(() => closed.abort());
       await rest(serving.clock, STOP_TIMEOUT_MS, closed.signal);
       server.server.closeAllConnections();
+      for (const stream of streams) stream.destroy();
       await closing;
     },
   };
+}
+
+function refuseUpgrade(socket: Duplex, { status, body }: CallReply): void {
+  const json = toJson(body);
+  const head = [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    'connection: close',
+    'content-type: application/json',
+    `content-length: ${Buffer.byteLength(json)}`,
+  ];
+  socket.end([...head, '', json].join('\r\n'), () => socket.destroy());
 }
 
 function assertSafe({ host, socket, tls, access }: Serving, { name, harm }: Kind): void {
@@ -106,17 +158,17 @@ function newFastify({ tls }: Serving, { bodyLimit, failureReply }: Kind): Fastif
   const common = {
     bodyLimit,
     requestTimeout: 60_000,
-    keepAliveTimeout: 75_000,
+    keepAliveTimeout: IDLE_TIMEOUT_MS,
     forceCloseConnections: 'idle',
     routerOptions: { maxParamLength: 256 },
     // Handles a URL that cannot be decoded, which reaches no route and no other handler.
     frameworkErrors: (error: Error, _: unknown, reply: FastifyReply) => void fail(error, reply),
   } as const;
-  const http = { maxHeaderSize: 16 * 1024, headersTimeout: 30_000 };
+  const http = { maxHeaderSize: 16 * 1024, headersTimeout: 30_000, IncomingMessage: StreamAwareRequest };
   const server = tls === undefined ? fastify({ ...common, http }) : overTls(tls, { ...common, https: http });
   server.setErrorHandler((error, _, reply) => fail(error, reply));
   server.setNotFoundHandler(() => {
-    throw new BadRequest('There is no such route.', { status: 404, code: 'NOT_FOUND' });
+    throw noSuchRoute();
   });
   server.removeContentTypeParser(['text/plain', 'application/json']);
   server.addContentTypeParser('application/json', { parseAs: 'string' }, async (_: unknown, body: unknown) =>
@@ -140,36 +192,34 @@ function overTls(tls: () => ServerTls, options: { readonly https: object }): Fas
   return made as unknown as FastifyInstance;
 }
 
-/** Adds the checks that every request must pass before it is handled. */
-function guardRequests(server: FastifyInstance, { host, socket, access }: Serving, audit: Audit): void {
+/** Builds the checks that every request and every call on a stream must pass before it is handled. */
+function newGuard({ host, socket, access }: Serving, audit: Audit): HttpServer['authorize'] {
   const isLocal = socket === undefined && isLoopback(host);
-  server.decorateRequest('who', 'local');
-  server.addHook('onRequest', async (request) => {
+  return (request, { url, role }) => {
     // DNS rebinding: a web page in a local browser could send requests here under its own host name and read
     // the responses.
     if (isLocal && !isLoopback(nameIn(request.headers.host))) {
       const message = 'This server accepts requests only for loopback addresses.';
       throw new BadRequest(message, { status: 421, code: 'E_DENIED' });
     }
-    const { role } = request.routeOptions.config as { role?: Role };
-    if (access === undefined || role === undefined) return;
+    if (access === undefined || role === undefined) return 'local';
     const { authorization } = request.headers;
     const found = access.check({ authorization, certificate: clientCommonName(request) }, role);
-    request.who = found.verdict === 'unknown' ? 'unknown' : found.who;
-    if (found.verdict === 'granted') return;
-    if (role === 'operate') audit.denied(request);
+    const who = found.verdict === 'unknown' ? 'unknown' : found.who;
+    if (found.verdict === 'granted') return who;
+    if (role === 'operate') audit.denied({ who, socket: request.socket }, url);
     if (found.verdict === 'weak')
       throw new BadRequest(`This request requires the role ${role}.`, { status: 403, code: 'E_DENIED' });
     const message = 'A token or a certificate that this server accepts is required.';
     throw new BadRequest(message, { status: 401, code: 'E_DENIED' });
-  });
+  };
 }
 
 const commonNames = new WeakMap<object, string | undefined>();
 
 /** The common name of a client's certificate, if a trusted authority signed it. */
-function clientCommonName({ raw }: FastifyRequest): string | undefined {
-  const socket = raw.socket as TLSSocket;
+function clientCommonName(request: IncomingMessage): string | undefined {
+  const socket = request.socket as TLSSocket;
   if (socket.authorized !== true) return undefined;
   if (!commonNames.has(socket)) {
     // Several common names arrive as an array. Such a certificate identifies no client.
@@ -230,6 +280,10 @@ export class BadRequest extends Error {
     this.statusCode = status;
     this.code = code;
   }
+}
+
+export function noSuchRoute(): BadRequest {
+  return new BadRequest('There is no such route.', { status: 404, code: 'NOT_FOUND' });
 }
 
 export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
@@ -298,9 +352,3 @@ function measureJson(text: string): { readonly values: number; readonly depth: n
 const [QUOTE, COMMA, BACKSLASH, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [
   0x22, 0x2c, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d,
 ];
-
-/** The response to one call. */
-export interface CallReply {
-  readonly status: number;
-  readonly body: unknown;
-}

@@ -12,7 +12,8 @@ import { LIMITS } from '../../../core/limits.ts';
 import type { Answer, SealedLoglet, StripePart } from '../../logServer.ts';
 import type { Outcome } from '../../serving/access.ts';
 import { sendBatch } from '../../serving/batch.ts';
-import { BadRequest, type CallReply, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';
+import type { CallReply } from '../../serving/callStream.ts';
+import { BadRequest, type HttpServer, STATUS, sendJson } from '../../serving/httpServer.ts';
 import { batchRequestSchema, CALLS_PER_BATCH } from '../../wire/batch.ts';
 import {
   decodeFrame,
@@ -56,26 +57,16 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     const method = body === undefined ? 'GET' : 'POST';
     server.routes.route({ method, url, config: { role }, bodyLimit: FRAME_BYTES_LIMIT, handler });
   };
-  on('store', async ({ params, query, body }, reply) => {
-    const logletId = logletIn(params);
-    const { mark, entries } = parseFrame(body);
-    const stripe = parse(stripeQuerySchema, 'query', query);
-    return sendAnswer(reply, await node.store({ logletId, entries, knownCommitted: mark, ...stripe }));
-  });
+  for (const call of ['store', 'append'] as const)
+    on(call, async (request, reply) => {
+      const { status, body } = await ENTRY_CALLS[call](node, request);
+      return sendJson(reply.code(status), body);
+    });
   on('repair', async ({ params, query, body }, reply) => {
     const logletId = logletIn(params);
     const { generation: number, recoveryId } = parse(generationQuerySchema, 'query', query);
     const { entries } = parseFrame(body);
     return sendAnswer(reply, await node.repair({ number, recoveryId }, logletId, entries));
-  });
-  on('append', async ({ params, query, body }, reply) => {
-    const logletId = logletIn(params);
-    const { entries } = parseFrame(body);
-    const part = partIn(query);
-    if (entries.length === 0 && part === undefined)
-      throw new BadRequest('The body is invalid: it holds no entry.');
-    const payloads = entries.map(({ payload }) => payload);
-    return sendJson(reply, await node.append(logletId, payloads, part));
   });
   on('read', async ({ params, query }, reply) => {
     const logletId = logletIn(params);
@@ -119,6 +110,27 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
     return sendJson(reply, document);
   });
 }
+
+type EntryRequest = Pick<FastifyRequest, 'params' | 'query' | 'body'>;
+
+/** The calls on the path of an append. They arrive as requests or on call streams. */
+export const ENTRY_CALLS = {
+  async store(node: LogServerNode, { params, query, body }: EntryRequest): Promise<CallReply> {
+    const logletId = logletIn(params);
+    const { mark, entries } = parseFrame(body);
+    const stripe = parse(stripeQuerySchema, 'query', query);
+    return toCallReply(await node.store({ logletId, entries, knownCommitted: mark, ...stripe }));
+  },
+  async append(node: LogServerNode, { params, query, body }: EntryRequest): Promise<CallReply> {
+    const logletId = logletIn(params);
+    const { entries } = parseFrame(body);
+    const part = partIn(query);
+    if (entries.length === 0 && part === undefined)
+      throw new BadRequest('The body is invalid: it holds no entry.');
+    const payloads = entries.map(({ payload }) => payload);
+    return { status: 200, body: await node.append(logletId, payloads, part) };
+  },
+};
 
 function logletIn(params: unknown): LogletId {
   return parse(logletParamsSchema, 'path', params).logletId;
