@@ -9,9 +9,10 @@ import type { LogletState } from '../../core/logletState.ts';
 import type { Connection } from '../../engines/connection.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
-import { openStoreReadOnly, owner } from '../../log/server/lmdb/open.ts';
+import { openStore, openStoreReadOnly, owner, ownership } from '../../log/server/lmdb/open.ts';
 import { exists } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
+import { systemRandom } from '../../system/machine.ts';
 import { freePorts } from '../../system/network.ts';
 import { withMethods } from '../../system/ports.ts';
 import { paths, type Sandbox, urlOf } from './layout.ts';
@@ -32,6 +33,7 @@ export async function corruptEntries(
   const { server, logId } = request;
   await killProcess(sandbox, server, clock);
   const dataDir = paths.logServerData(sandbox.dir, server);
+  await applyJournal(dataDir);
   const found = await oldestEntries(dataDir, logId, request.entries);
   const positions = found.length === 0 ? [] : await flipBits(join(dataDir, 'data.mdb'), found);
   await startLogServerMember(access, server);
@@ -42,6 +44,20 @@ export async function corruptEntries(
       'The server was restarted, and its data is unchanged.',
     hint: '`vlog-dr assess` shows which servers have copies of which log.',
   });
+}
+
+/** Opening the store moves a killed server's newest entries from its journal into the data file. */
+async function applyJournal(dataDir: string): Promise<void> {
+  const { status, close } = await openStoreReadOnly(dataDir, owner);
+  await close();
+  const store = await openStore({
+    ...status,
+    dataDir,
+    format: false,
+    owner: await ownership(),
+    random: systemRandom(),
+  });
+  await store.close();
 }
 
 async function oldestEntries(dataDir: string, logId: LogId, count: number): Promise<Entry[]> {

@@ -106,6 +106,36 @@ test('refuses entries as `full` but still reads and seals when the disk is full'
   await surviveFull(program.file, join(disk, 'data'), []);
 });
 
+test.for([12, 32])(
+  'keeps every small entry that it acknowledged on a full disk of %i MiB',
+  async (mib, { skip }) => {
+    const disk = join(dir, 'disk');
+    await mkdir(disk);
+    if (!mountSmallDisk(disk, `${mib}m`)) skip();
+    let server = await LogServerProcess.start(program.file, join(disk, 'data'));
+    const { logletId } = await openLoglet([server.client]);
+    const payload = new Uint8Array(500);
+    let tail = 0n;
+    for (; ; tail += 100n) {
+      const entries = Array.from({ length: 100 }, (_, at) => ({
+        position: tail + BigInt(at),
+        payload,
+        crc: crc32c(payload),
+      }));
+      const answer = await server.client.store({ logletId, entries, knownCommitted: tail });
+      if (answer.ok) continue;
+      expect(answer.refusal.code).toBe('full');
+      break;
+    }
+    expect(tail).toBeGreaterThan(5_000n);
+    await server.kill();
+    server = await LogServerProcess.start(program.file, join(disk, 'data'));
+    expect(value(only(await server.client.seal(GENERATION, [logletId]))).localTail).toBe(tail);
+    const last = { logletId, from: tail - 100n, to: tail, uncommitted: true };
+    expect(value(await server.client.read(last)).entries).toHaveLength(100);
+  },
+);
+
 test('warns about low disk space before the disk is full', async ({ skip }) => {
   const disk = join(dir, 'disk');
   await mkdir(disk);

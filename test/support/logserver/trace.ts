@@ -11,6 +11,10 @@ export interface Trace {
   readonly unflushed: readonly string[];
 }
 
+/** Status 200, in a response or as two bytes before the JSON of a reply on a call stream. */
+const REPLY = /HTTP\/1\.1 200|\\0\\310\{/;
+const TAIL = /localTail\\":\\"(\d+)/;
+
 interface Call {
   readonly name: string;
   readonly args: string;
@@ -19,19 +23,25 @@ interface Call {
 /**
  * An LMDB commit writes pages to the data file, calls `fdatasync`, and then writes the root page through a
  * descriptor that was opened with O_DSYNC. The server must not reply between the first page and the root
- * page.
+ * page. A commit to the journal is one write, which counts only if its descriptor was opened with O_DSYNC.
  */
 export function readTrace(text: string): Trace {
   const data = new Set<string>();
   const durable = new Set<string>();
+  const journal = new Set<string>();
   const replies: { text: string; commits: number }[] = [];
   let commits = 0;
+  let journaled: number | undefined;
   const unflushed: string[] = [];
   let dirty: 'clean' | 'written' | 'flushed' = 'clean';
   for (const { name, args } of endedCalls(text)) {
     const fd = /^\d+/.exec(args)?.[0] ?? '';
-    if (name === 'openat' && args.includes('data.mdb"')) {
-      const opened = / = (\d+)$/.exec(args)?.[1] ?? '';
+    const opened = / = (\d+)$/.exec(args)?.[1] ?? '';
+    if (name === 'openat' && /append\.journal".*O_DSYNC/.test(args)) journal.add(opened);
+    else if (name === 'pwrite64' && journal.has(fd)) {
+      commits += 1;
+      journaled = Number(TAIL.exec(args)?.[1]);
+    } else if (name === 'openat' && args.includes('data.mdb"')) {
       if (args.includes('O_DSYNC')) durable.add(opened);
       // Ignore descriptors that are opened for appending. They are used only to extend the file with
       // unreferenced zeros.
@@ -40,11 +50,13 @@ export function readTrace(text: string): Trace {
     else if (name.includes('write') && durable.has(fd)) {
       if (dirty !== 'flushed') continue;
       dirty = 'clean';
+      journaled = undefined;
       commits += 1;
     } else if (name.includes('write') && data.has(fd)) dirty = 'written';
-    else if (name.includes('write') && args.includes('HTTP/1.1 200')) {
+    else if (name.includes('write') && REPLY.test(args)) {
       replies.push({ text: args, commits });
-      if (dirty !== 'clean') unflushed.push(args);
+      const isAhead = journaled !== undefined && Number(TAIL.exec(args)?.[1]) !== journaled;
+      if (dirty !== 'clean' || isAhead) unflushed.push(args);
     }
   }
   return { replies, unflushed };

@@ -3,9 +3,17 @@ import { chmod, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { open } from 'lmdb';
-import { z } from 'zod';
+import type { Entry } from '../../../core/chain.ts';
 import { DrError, messageOf, UnknownVersion } from '../../../core/errors.ts';
-import { type ClusterId, incarnation, type LogId, type ServerId, storeId } from '../../../core/ids.ts';
+import {
+  type ClusterId,
+  incarnation,
+  type LogId,
+  type LogletId,
+  type Position,
+  type ServerId,
+  storeId,
+} from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
 import type { Random } from '../../../system/ports.ts';
@@ -13,18 +21,20 @@ import { identifySelf, isAlive, type ProcessIdentity } from '../../../system/pro
 import type { InventoryItem, LogServer } from '../../logServer.ts';
 import { listInventory } from '../inventory.ts';
 import { type ReadRequest, read } from '../machine/read.ts';
-import type { LogStore, ServerRecord } from '../store.ts';
+import type { LogletRecord, LogStore, ServerRecord } from '../store.ts';
+import { Backlog } from './backlog.ts';
+import { JournaledStore } from './journaledStore.ts';
+import { readOwner, swapOwner } from './owner.ts';
 import {
   assertKnownRecords,
   type Databases,
   decodeRecord,
-  encodeRecord,
   encodeServer,
   KEYS,
   LmdbView,
   serverRecordSchema,
 } from './records.ts';
-import { LmdbLogStore, Reserve } from './store.ts';
+import { type LmdbLogStore, Reserve } from './store.ts';
 
 /**
  * Identifies the process that owns a store. The owner string is opaque to everything but this interface's
@@ -47,8 +57,6 @@ export interface StoreOptions {
   readonly owner: Ownership;
   readonly random: Random;
 }
-
-const ownerSchema = z.strictObject({ owner: z.string() });
 
 /** The size of the virtual memory map. The file itself grows as needed. */
 const MAP_BYTES = 2 ** 40;
@@ -112,24 +120,31 @@ export async function openStore(options: StoreOptions): Promise<LmdbLogStore> {
     // LMDB creates the file world-readable.
     await chmod(path, 0o600);
     await takeOwnership(databases, options);
-    return await opened(databases, path, options);
   } catch (error) {
     await databases?.root.close();
     throw error instanceof DrError ? error : unusable(dataDir, error);
   }
+  return await opened(databases, path, options);
 }
 
 async function opened(databases: Databases, path: string, options: StoreOptions): Promise<LmdbLogStore> {
+  const { dataDir } = options;
+  const { self } = options.owner;
+  const release = async (): Promise<void> => {
+    swapOwner(databases, self, undefined);
+    await databases.root.close();
+  };
+  let store: JournaledStore | undefined;
   try {
     assertKnownRecords(databases);
     identify(databases, options);
-    return new LmdbLogStore(databases, new Reserve(path), async () => {
-      giveUpOwnership(databases);
-      await databases.root.close();
-    });
+    const backlog = Backlog.read(dataDir, readOwner(databases).journal);
+    store = new JournaledStore(databases, { dataDir, owner: self, reserve: new Reserve(path), release });
+    await store.recover(backlog);
+    return store;
   } catch (error) {
-    giveUpOwnership(databases);
-    throw error;
+    await (store?.close() ?? release());
+    throw error instanceof DrError ? error : unusable(dataDir, error);
   }
 }
 
@@ -140,26 +155,10 @@ async function opened(databases: Databases, path: string, options: StoreOptions)
  *
  * LMDB allows one writer at a time, so two processes that start together cannot both pass step 3.
  */
-async function takeOwnership({ root, records }: Databases, options: StoreOptions): Promise<void> {
-  const holder = readOwner(records);
+async function takeOwnership(databases: Databases, options: StoreOptions): Promise<void> {
+  const { owner: holder } = readOwner(databases);
   if (holder !== undefined && (await options.owner.isAlive(holder))) throw locked(options.dataDir);
-  const taken = root.transactionSync(() => {
-    if (readOwner(records) !== holder) return false;
-    records.putSync(KEYS.owner, encodeRecord({ owner: options.owner.self }));
-    return true;
-  });
-  if (!taken) throw locked(options.dataDir);
-}
-
-function readOwner(records: Databases['records']): string | undefined {
-  const stored = records.getBinary(KEYS.owner);
-  return stored && decodeRecord(KEYS.owner, stored, ownerSchema).owner;
-}
-
-function giveUpOwnership({ root, records }: Databases): void {
-  root.transactionSync(() => {
-    records.removeSync(KEYS.owner);
-  });
+  if (!swapOwner(databases, holder, options.owner.self)) throw locked(options.dataDir);
 }
 
 /**
@@ -321,11 +320,11 @@ export async function openStoreReadOnly(
     const linked = join(beside, 'data.mdb');
     await symlink(await realpath(path), linked);
     databases = openDatabases(linked, true);
-    const holder = readOwner(databases.records);
+    const { owner: holder, journal } = readOwner(databases);
     if (holder !== undefined && (await owner.isAlive(holder))) throw locked(dataDir);
     if (databases.records.getBinary(KEYS.server) === undefined) throw unformatted(dataDir);
     assertKnownRecords(databases);
-    return reader(new ReadOnlyStore(databases), close);
+    return reader(new ReadOnlyStore(databases, Backlog.read(dataDir, journal)), close);
   } catch (error) {
     await close();
     throw error instanceof DrError ? error : unusable(dataDir, error);
@@ -333,6 +332,21 @@ export async function openStoreReadOnly(
 }
 
 class ReadOnlyStore extends LmdbView implements LogStore {
+  readonly #backlog: Backlog;
+
+  constructor(databases: Databases, backlog: Backlog) {
+    super(databases);
+    this.#backlog = backlog;
+  }
+
+  override loglet(logletId: LogletId): LogletRecord | undefined {
+    return this.#backlog.loglet(logletId) ?? super.loglet(logletId);
+  }
+
+  override entry(copy: number, position: Position): Entry | undefined {
+    return this.#backlog.entry(copy, position) ?? super.entry(copy, position);
+  }
+
   room(): undefined {
     return undefined;
   }

@@ -3,6 +3,8 @@ import type { Room } from '../../../core/logletState.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import { roomIn } from '../../../system/files.ts';
 import { type LogStore, StoreFullError, type Write } from '../store.ts';
+import type { Backlog } from './backlog.ts';
+import type { OwnerRecord } from './owner.ts';
 import {
   AFTER_ALL,
   type Databases,
@@ -30,8 +32,11 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   readonly #reserve: Reserve;
   readonly #release: () => Promise<void>;
   #last: Promise<void> = Promise.resolve();
+  #lastPut: Promise<boolean> | undefined;
   #sweeping = false;
   #closing = false;
+  /** Cached between transactions, because LMDB's statistics are too slow to read for every append. */
+  #used: number | undefined;
 
   constructor(databases: Databases, reserve: Reserve, release: () => Promise<void>) {
     super(databases);
@@ -41,12 +46,20 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   }
 
   async commit(writes: readonly Write[]): Promise<void> {
-    await this.#exclusive(() => {
-      this.#makeRoom(writes);
-      return this.#transaction(() => {
+    this.makeRoom(estimateBytes(writes));
+    await this.apply(writes);
+  }
+
+  /** Commits a backlog, then the writes, and a new owner record. Room must have been made for the entries. */
+  protected async apply(writes: readonly Write[], backlog?: Backlog, owner?: OwnerRecord): Promise<void> {
+    await this.#exclusive(() =>
+      this.#transaction(() => {
+        backlog?.visitEntries((key, value) => this.#keep(this.databases.entries.put(key, value)));
+        for (const record of backlog?.loglets() ?? []) this.#put({ write: 'loglet', record });
         for (const write of writes) this.#put(write);
-      });
-    });
+        if (owner !== undefined) this.#record(KEYS.owner, owner);
+      }),
+    );
     if (writes.some(({ write }) => write === 'discard')) this.#sweepLater();
   }
 
@@ -57,22 +70,22 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     await this.#release();
   }
 
-  #makeRoom(writes: readonly Write[]): void {
-    let entryBytes = 0;
-    for (const write of writes) {
-      // An entry may cost its pages and, in the worst case, a fresh leaf.
-      if (write.write === 'entry')
-        entryBytes += Math.ceil((write.entry.payload.length + 64) / PAGE_BYTES) * PAGE_BYTES;
-    }
+  protected makeRoom(entryBytes: number): void {
     if (entryBytes > 0) this.#reserve.makeRoom(this.#usedBytes(), entryBytes);
   }
 
+  protected tryMakeRoom(entryBytes: number): boolean {
+    return this.#reserve.tryMakeRoom(this.#usedBytes(), entryBytes);
+  }
+
   #usedBytes(): number {
+    if (this.#used !== undefined) return this.#used;
     const { lastPageNumber, pageSize } = this.databases.root.getStats() as {
       lastPageNumber: number;
       pageSize: number;
     };
-    return (lastPageNumber + 1) * pageSize;
+    this.#used = (lastPageNumber + 1) * pageSize;
+    return this.#used;
   }
 
   room(): Room | undefined {
@@ -159,7 +172,9 @@ export class LmdbLogStore extends LmdbView implements LogStore {
    * them.
    */
   #keep(put: Promise<boolean>): void {
-    put.catch(() => undefined);
+    // The puts of a batch share a promise, which needs only one handler.
+    if (put !== this.#lastPut) put.catch(() => undefined);
+    this.#lastPut = put;
   }
 
   async #transaction(change: () => void): Promise<void> {
@@ -167,6 +182,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
       await this.databases.root.batch(change);
       // A cached read transaction would still show the state before this commit.
       this.databases.root.resetReadTxn();
+      this.#used = undefined;
     } catch (error) {
       const cause = (error as { commitError?: Promise<unknown> }).commitError;
       throw await Promise.resolve(cause).then(
@@ -182,6 +198,22 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     this.#last = run.catch(() => undefined);
     return run;
   }
+}
+
+/** The most room that the entries among these writes can need in the file. */
+export function estimateBytes(writes: readonly Write[]): number {
+  let bytes = 0;
+  let copy: number | undefined;
+  for (const write of writes) {
+    if (write.write !== 'entry') continue;
+    // A copy's entries are adjacent, so they share one fresh leaf.
+    if (write.copy !== copy) bytes += PAGE_BYTES;
+    copy = write.copy;
+    // A large entry takes whole pages. Small ones share leaves, which stay at least a quarter full.
+    const size = Math.max(256, write.entry.payload.length + 64);
+    bytes += Math.min(4 * size, Math.ceil(size / PAGE_BYTES) * PAGE_BYTES);
+  }
+  return bytes;
 }
 
 /** Kept free inside the file for seals and other small commits. */
@@ -202,6 +234,8 @@ export class Reserve {
    * will.
    */
   #isFull = false;
+  /** The file never shrinks, so it is at least this large. */
+  #knownSize = 0;
 
   constructor(path: string) {
     this.#path = path;
@@ -215,7 +249,7 @@ export class Reserve {
    */
   makeRoom(usedBytes: number, entryBytes: number): void {
     const needed = usedBytes + entryBytes + CONTROL_BYTES;
-    if (this.#size() >= needed) return;
+    if (this.#knownSize >= needed || this.#size() >= needed) return;
     try {
       this.#grow(needed + GROWTH_BYTES);
       this.#isFull = false;
@@ -228,21 +262,22 @@ export class Reserve {
   }
 
   room(usedBytes: number): Room | undefined {
-    this.#isFull &&= !this.#hasRoom(usedBytes);
+    // Try again to grow a full store. Nothing else would try, because a full store is given no new loglets.
+    this.#isFull &&= !this.tryMakeRoom(usedBytes, GROWTH_BYTES);
     if (this.#isFull) return 'none';
     const { bavail, blocks, bsize } = statfsSync(this.#path);
     // Never report `none` here: entries are accepted as long as the file has room, however full the disk is.
     return roomIn({ free: bavail * bsize, all: blocks * bsize }) && 'little';
   }
 
-  /**
-   * Tries again to grow a full store. Nothing else would try, because a full store is given no new loglets.
-   */
-  #hasRoom(usedBytes: number): boolean {
+  /** Like `makeRoom`, but a failure does not make the store count as full. */
+  tryMakeRoom(usedBytes: number, entryBytes: number): boolean {
+    const wasFull = this.#isFull;
     try {
-      this.makeRoom(usedBytes, GROWTH_BYTES);
+      this.makeRoom(usedBytes, entryBytes);
       return true;
     } catch {
+      this.#isFull = wasFull;
       return false;
     }
   }
@@ -252,7 +287,8 @@ export class Reserve {
   }
 
   #size(): number {
-    return fstatSync(this.#file).size;
+    this.#knownSize = fstatSync(this.#file).size;
+    return this.#knownSize;
   }
 
   #grow(target: number): void {

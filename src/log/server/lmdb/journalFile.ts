@@ -1,0 +1,172 @@
+import { randomInt } from 'node:crypto';
+import { constants, readFileSync, write } from 'node:fs';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { crc32c } from '../../../core/codec/common.ts';
+import { isFileError, succeeds, syncDirectory } from '../../../system/durableFile.ts';
+
+/**
+ * The journal is a ring of sectors. Sectors are numbered without end, and sector n is at index n mod
+ * `SECTORS`. A record fills whole sectors, and each of them repeats the record's head (big-endian):
+ *
+ *   sector   u32 CRC-32C of the rest · u48 journal id · u48 the record's first sector · u32 its length · data
+ *
+ * A disk writes a sector completely or not at all. After a power failure, every sector therefore passes its
+ * checksum, although some may still belong to an older record. This distinguishes an interrupted write, which
+ * was never acknowledged, from damage to the last record, which may have been.
+ */
+const SECTOR_BYTES = 512;
+const HEAD_BYTES = 20;
+const DATA_BYTES = SECTOR_BYTES - HEAD_BYTES;
+export const SECTORS = 16_384;
+export const JOURNAL_BYTES = SECTORS * SECTOR_BYTES;
+
+/** Names the records that a store needs besides its LMDB file: those of journal `id`, from this sector on. */
+export interface JournalMark {
+  readonly id: number;
+  readonly from: number;
+}
+
+interface Head {
+  readonly id: number;
+  readonly start: number;
+  readonly length: number;
+}
+
+const writeAt = promisify(write);
+
+export function countSectors(recordBytes: number): number {
+  return Math.max(1, Math.ceil(recordBytes / DATA_BYTES));
+}
+
+function journalPath(dataDir: string): string {
+  return join(dataDir, 'append.journal');
+}
+
+/** Ignores failures, because a journal that no mark names is never read. */
+export async function removeJournal(dataDir: string): Promise<void> {
+  await succeeds(unlink(journalPath(dataDir)));
+}
+
+/** Writes the journal of one process. The caller must not let it overwrite the sector before the mark. */
+export class JournalWriter {
+  readonly #file: FileHandle;
+  readonly #id: number;
+  /** Sector 0 holds an empty record, so that every mark has a record before it. */
+  #next = 1;
+
+  private constructor(file: FileHandle, id: number) {
+    this.#file = file;
+    this.#id = id;
+  }
+
+  /** Writes the whole file, so that a later write allocates nothing and needs to flush no metadata. */
+  static async create(dataDir: string): Promise<JournalWriter> {
+    const { O_WRONLY, O_CREAT, O_EXCL, O_DSYNC } = constants;
+    const file = await open(journalPath(dataDir), O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);
+    try {
+      const id = randomInt(2 ** 47);
+      await file.writeFile(Buffer.alloc(JOURNAL_BYTES, toSectors(id, 0, Buffer.alloc(0))));
+      await file.sync();
+      await syncDirectory(dataDir);
+      return new JournalWriter(file, id);
+    } catch (error) {
+      await file.close();
+      await removeJournal(dataDir);
+      throw error;
+    }
+  }
+
+  /** The mark of a store whose LMDB file holds every record that has been appended so far. */
+  get end(): JournalMark {
+    return { id: this.#id, from: this.#next };
+  }
+
+  /** Resolves once the record is durable. Only one call may be in progress. */
+  async append(record: Buffer): Promise<void> {
+    const sectors = toSectors(this.#id, this.#next, record);
+    for (let done = 0; done < sectors.length; ) {
+      const at = (toOffset(this.#next) + done) % JOURNAL_BYTES;
+      const length = Math.min(sectors.length - done, JOURNAL_BYTES - at);
+      done += (await writeAt(this.#file.fd, sectors, done, length, at)).bytesWritten;
+    }
+    // Only Linux is known to flush the disk's cache for O_DSYNC.
+    if (process.platform !== 'linux') await this.#file.datasync();
+    this.#next += countSectors(record.length);
+  }
+
+  close(): Promise<void> {
+    return this.#file.close();
+  }
+}
+
+function toOffset(sector: number): number {
+  return (sector % SECTORS) * SECTOR_BYTES;
+}
+
+function toSectors(id: number, start: number, record: Buffer): Buffer {
+  const sectors = Buffer.allocUnsafe(countSectors(record.length) * SECTOR_BYTES).fill(0);
+  for (let at = 0, from = 0; at < sectors.length; at += SECTOR_BYTES, from += DATA_BYTES) {
+    sectors.writeUIntBE(id, at + 4, 6);
+    sectors.writeUIntBE(start, at + 10, 6);
+    sectors.writeUInt32BE(record.length, at + 16);
+    record.copy(sectors, at + HEAD_BYTES, from, from + DATA_BYTES);
+    sectors.writeUInt32BE(crc32c(sectors.subarray(at + 4, at + SECTOR_BYTES)), at);
+  }
+  return sectors;
+}
+
+/**
+ * Returns the complete records from the mark on. Throws if an acknowledged record may be missing, because a
+ * store that reported too low a tail could make a seal cut off acknowledged entries.
+ */
+export function readJournal(dataDir: string, { id, from }: JournalMark): Buffer[] {
+  const path = journalPath(dataDir);
+  const file = readWhole(path);
+  const sectorAt = (sector: number): Buffer =>
+    file.subarray(toOffset(sector), toOffset(sector) + SECTOR_BYTES);
+  const heads = Array.from({ length: SECTORS }, (_, sector) => decodeHead(sectorAt(sector)));
+  const headAt = (sector: number): Head => {
+    const head = heads[sector % SECTORS];
+    if (head === undefined) throw new Error(`${path} is damaged at byte ${toOffset(sector)}`);
+    if (head.id !== id) throw new Error(`${path} belongs to another store or to another run of this server`);
+    return head;
+  };
+  const previous = headAt(from - 1);
+  if (previous.start + countSectors(previous.length) !== from)
+    throw new Error(`${path} and data.mdb were copied at different times`);
+  const records: Buffer[] = [];
+  let next = from;
+  while (headAt(next).start === next) {
+    const { start, length } = headAt(next);
+    const sectors = Array.from({ length: countSectors(length) }, (_, index) => start + index);
+    if (sectors.some((sector) => headAt(sector).start !== start)) break;
+    const parts = sectors.map((sector) => sectorAt(sector).subarray(HEAD_BYTES));
+    records.push(Buffer.concat(parts, length));
+    next += sectors.length;
+  }
+  // A record is written only after the previous one is durable, so only the last can be incomplete.
+  if (heads.some((head) => head !== undefined && head.start > next))
+    throw new Error(`${path} has lost the record at byte ${toOffset(next)}`);
+  return records;
+}
+
+function readWhole(path: string): Buffer {
+  try {
+    const file = readFileSync(path);
+    if (file.length !== JOURNAL_BYTES)
+      throw new Error(`${path} has ${file.length} bytes instead of ${JOURNAL_BYTES}`);
+    return file;
+  } catch (error) {
+    if (!isFileError(error, 'ENOENT')) throw error;
+    throw new Error(
+      `${path}, which holds the newest entries, is missing. A copy of the store must include it`,
+    );
+  }
+}
+
+function decodeHead(sector: Buffer): Head | undefined {
+  if (crc32c(sector.subarray(4)) !== sector.readUInt32BE(0)) return undefined;
+  return { id: sector.readUIntBE(4, 6), start: sector.readUIntBE(10, 6), length: sector.readUInt32BE(16) };
+}

@@ -1,0 +1,249 @@
+import { cpSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { crc32c } from '../../../src/core/codec/common.ts';
+import type { LogletId } from '../../../src/core/ids.ts';
+import type { LogServer } from '../../../src/log/logServer.ts';
+import { openStore, openStoreReadOnly } from '../../../src/log/server/lmdb/open.ts';
+import { LogServerNode } from '../../../src/log/server/node.ts';
+import { GENERATION, only, openLoglet, value } from '../../contract/logServerWorld.ts';
+import { HttpCluster } from '../../support/logserver/httpCluster.ts';
+import { compileLogServer, LogServerProcess } from '../../support/logserver/process.ts';
+
+const SECTOR = 512;
+const DEAD = { self: 'test', isAlive: async () => false };
+const CORRUPT = { code: 'E_CORRUPT', message: expect.stringContaining('append.journal') };
+
+function anEntry(position: bigint, bytes = 700) {
+  const payload = Buffer.alloc(bytes, `<${position}>`);
+  return { position, payload, crc: crc32c(payload) };
+}
+
+/** Reads a copy to its tail, checks every entry, and returns the tail. */
+async function checkedTail(server: Pick<LogServer, 'read'>, logletId: LogletId): Promise<bigint> {
+  for (let from = 0n; ; ) {
+    const answer = await server.read({ logletId, from, to: from + 1_000n, uncommitted: true });
+    if (!answer.ok) expect(answer.refusal.code).not.toBe('corrupt');
+    if (!answer.ok || answer.value.entries.length === 0) return from;
+    for (const { payload } of answer.value.entries) {
+      expect(anEntry(from, payload.length).payload.equals(payload)).toBe(true);
+      from += 1n;
+    }
+  }
+}
+
+describe('a store with a journal', () => {
+  let cluster: HttpCluster;
+  let node: LogServerNode;
+  let logletId: LogletId;
+  let tail: bigint;
+  const path = (...names: string[]) => join(cluster.dir, ...names);
+  const journal = (name: string) => path(name, 'append.journal');
+
+  async function open(name: string): Promise<LogServerNode> {
+    const options = await cluster.options('s1', { dataDir: path(name), owner: DEAD });
+    return new LogServerNode({ ...options, store: await openStore(options) });
+  }
+
+  async function store(count: number, bytes?: number): Promise<void> {
+    for (const end = tail + BigInt(count); tail < end; tail += 1n)
+      value(await node.store({ logletId, entries: [anEntry(tail, bytes)], knownCommitted: tail }));
+  }
+
+  /** Copies the files as a crash would leave them at this moment. */
+  function crash(name: string): void {
+    cpSync(path('live'), path(name), { recursive: true, filter: (file) => !file.endsWith('-lock') });
+  }
+
+  /** An offline reader and a restarted server must both find exactly this tail. */
+  async function expectTail(name: string, expected: bigint): Promise<void> {
+    const reader = await openStoreReadOnly(path(name), DEAD);
+    expect(await checkedTail(reader, logletId).finally(reader.close)).toBe(expected);
+    const restarted = await open(name);
+    expect(await checkedTail(restarted, logletId).finally(() => restarted.stop())).toBe(expected);
+  }
+
+  async function expectRefused(name: string): Promise<void> {
+    await expect(open(name)).rejects.toMatchObject(CORRUPT);
+    await expect(openStoreReadOnly(path(name), DEAD)).rejects.toMatchObject(CORRUPT);
+  }
+
+  async function edit(name: string, change: (bytes: Buffer) => unknown): Promise<void> {
+    const bytes = await readFile(journal(name));
+    change(bytes);
+    await writeFile(journal(name), bytes);
+  }
+
+  /** Stores one entry, and returns the earlier journal and the offsets of the sectors that changed. */
+  async function storeObserved() {
+    const before = await readFile(journal('live'));
+    await store(1);
+    const after = await readFile(journal('live'));
+    const offsets = Array.from({ length: 100 }, (_, index) => index * SECTOR);
+    return {
+      before,
+      changed: offsets.filter((at) => before.compare(after, at, at + SECTOR, at, at + SECTOR)),
+    };
+  }
+
+  beforeEach(async () => {
+    // The store becomes idle only when a test says so.
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    cluster = await HttpCluster.create();
+    node = await open('live');
+    value(await node.admit(GENERATION, (await node.status()).storeId));
+    ({ logletId } = await openLoglet([node]));
+    tail = 0n;
+  });
+  afterEach(async () => {
+    await node.stop();
+    await cluster.close();
+    vi.useRealTimers();
+  });
+
+  test('commits appends without writing to LMDB, serves them, and recovers them', async () => {
+    await store(1);
+    const before = await readFile(path('live', 'data.mdb'));
+    await store(9);
+    expect(before.equals(await readFile(path('live', 'data.mdb')))).toBe(true);
+    expect(await checkedTail(node, logletId)).toBe(10n);
+    crash('crashed');
+    await expectTail('crashed', 10n);
+    expect(await readdir(path('crashed'))).not.toContain('append.journal');
+    await expectTail('crashed', 10n);
+  });
+
+  test('serves every entry while a checkpoint runs and after the journal has wrapped', async () => {
+    for (let count = 0; count < 150; count += 1) {
+      await store(1, 60_000);
+      const from = tail > 3n ? tail - 3n : 0n;
+      const { entries } = value(await node.read({ logletId, from, to: tail, uncommitted: true }));
+      expect(entries.at(-1)?.crc).toBe(anEntry(tail - 1n, 60_000).crc);
+      expect(value(only(await node.states([logletId]))).localTail).toBe(tail);
+    }
+    expect(await checkedTail(node, logletId)).toBe(150n);
+  });
+
+  test('keeps a seal and the entries before it, and continues after a large entry', async () => {
+    await store(3);
+    await store(1, 900_000);
+    await store(3);
+    crash('open');
+    value(only(await node.seal(GENERATION, [logletId])));
+    crash('sealed');
+    await expectTail('open', 7n);
+    const restarted = await open('sealed');
+    for (const server of [node, restarted]) {
+      expect(value(only(await server.states([logletId])))).toMatchObject({ sealed: true, tailAtSeal: 7n });
+      expect(await checkedTail(server, logletId)).toBe(7n);
+    }
+    await restarted.stop();
+  });
+
+  test('drops only the last commit, whichever of its sectors a power failure left unwritten', async () => {
+    await store(4);
+    const { before, changed } = await storeObserved();
+    expect(changed).toHaveLength(3);
+    for (let lost = 1; lost < 8; lost += 1) {
+      crash(`torn${lost}`);
+      const offsets = changed.filter((_, index) => lost & (1 << index));
+      await edit(`torn${lost}`, (bytes) => offsets.map((at) => before.copy(bytes, at, at, at + SECTOR)));
+      await expectTail(`torn${lost}`, 4n);
+    }
+  });
+
+  test('does not mistake damage in the last commit for an interrupted write', async () => {
+    await store(4);
+    for (const at of (await storeObserved()).changed) {
+      crash(`damaged${at}`);
+      await edit(`damaged${at}`, (bytes) => bytes.writeUInt8(bytes.readUInt8(at + 5) ^ 1, at + 5));
+      await expectRefused(`damaged${at}`);
+    }
+  });
+
+  test('refuses a journal that has lost a commit before its last one', async () => {
+    await store(4);
+    const { before, changed } = await storeObserved();
+    await store(1);
+    crash('hole');
+    await edit('hole', (bytes) => changed.map((at) => before.copy(bytes, at, at, at + SECTOR)));
+    await expectRefused('hole');
+  });
+
+  test('refuses a missing, outdated or truncated journal, and opens once the right one is back', async () => {
+    await store(3);
+    crash('earlier');
+    await store(3);
+    await openLoglet([node]);
+    await store(3);
+    crash('copy');
+    await truncate(journal('copy'), 100 * SECTOR);
+    await expectRefused('copy');
+    await rm(journal('copy'));
+    await expectRefused('copy');
+    await cp(journal('earlier'), journal('copy'));
+    await expectRefused('copy');
+    await cp(journal('live'), journal('copy'));
+    await expectTail('copy', 9n);
+  });
+
+  test('does not need its journal while it is idle, and uses it again afterwards', async () => {
+    await store(5);
+    vi.advanceTimersByTime(2_000);
+    // This commit waits for the checkpoint.
+    await openLoglet([node]);
+    crash('idle');
+    await rm(journal('idle'));
+    await expectTail('idle', 5n);
+    await store(5);
+    crash('busy');
+    await expectTail('busy', 10n);
+  });
+
+  test('leaves only the LMDB files after a clean stop', async () => {
+    await store(5);
+    await node.stop();
+    expect((await readdir(path('live'))).sort()).toEqual(['data.mdb', 'data.mdb-lock']);
+    node = await open('live');
+    expect(await checkedTail(node, logletId)).toBe(5n);
+  });
+
+  test('commits to LMDB if the journal cannot be created', async () => {
+    await mkdir(journal('live'));
+    await store(5);
+    crash('crashed');
+    await expectTail('crashed', 5n);
+  });
+});
+
+describe('a server process', () => {
+  let program: { dir: string; file: string };
+  let dir: string;
+  beforeAll(async () => {
+    program = await compileLogServer();
+    dir = await mkdtemp(join(tmpdir(), 'vlog-dr-journal-'));
+  });
+  afterAll(async () => {
+    await LogServerProcess.killRest();
+    for (const one of [dir, program.dir]) await rm(one, { recursive: true, force: true });
+  });
+
+  test('loses no acknowledged entry to kill -9, across checkpoints and laps of the journal', async () => {
+    let server = await LogServerProcess.start(program.file, dir);
+    const { logletId } = await openLoglet([server.client]);
+    let tail = 0n;
+    // A lap holds about 133 of these commits, and a checkpoint starts after half of them.
+    for (const commits of [68, 140, 300]) {
+      const store = async () => {
+        const entries = [anEntry(tail, 60_000)];
+        tail = value(await server.client.store({ logletId, entries, knownCommitted: tail })).localTail;
+      };
+      for (let count = 0; count < commits; count += 1) await store();
+      await Promise.allSettled([store(), server.kill()]);
+      server = await LogServerProcess.start(program.file, dir);
+      expect(await checkedTail(server.client, logletId)).toBeGreaterThanOrEqual(tail);
+    }
+  });
+});
