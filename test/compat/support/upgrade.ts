@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { Build, CHECKOUT, Operator, until } from './build.ts';
+import { Build, CHECKOUT, Operator, type Running, until } from './build.ts';
 import { temporaryDir } from './fixtures.ts';
 import * as history from './history.ts';
 
@@ -20,6 +20,12 @@ function inBackground(operator: Operator, line: string) {
   const running = operator.start(line);
   onTestFinished(async () => void (await running.stop()));
   return running;
+}
+
+/** Releases up to 3c403f12 print `over` instead of `cleared`. */
+function isMetaStoreFailing(follower: Running): boolean {
+  const count = (pattern: RegExp) => follower.output().match(pattern)?.length ?? 0;
+  return count(/ALARM metaStoreFailing/g) > count(/(cleared|over): metaStoreFailing/g);
 }
 
 const countAcknowledged = async ({ dir }: Operator) =>
@@ -82,7 +88,11 @@ export async function upgradeUnderLoad(release: string, metaStore: string) {
   await until('the old follower', async () => oldFollower.output().includes(`version ${version + 1} `));
   expect(JSON.parse((await load.stop()).stdout)).toMatchObject({ failed: 0 });
   await expectNothingLost(old);
-  for (const one of [oldFollower, follower]) expect((await one.stop()).code, one.output()).toBe(0);
+  for (const one of [oldFollower, follower]) {
+    // A follower backs off while the MetaStore restarts, and clears its alarm only after its next full check.
+    await until('the follower to reach the MetaStore again', async () => !isMetaStoreFailing(one));
+    expect((await one.stop()).code, one.output()).toBe(0);
+  }
 
   await current.run('sandbox load --entries 50 --reconfigure-every 25');
   const checked = await expectNothingLost(current);
