@@ -8,7 +8,7 @@ import type { LogletId } from '../../../src/core/ids.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { openStore, openStoreReadOnly } from '../../../src/log/server/lmdb/open.ts';
 import { LogServerNode } from '../../../src/log/server/node.ts';
-import { GENERATION, only, openLoglet, value } from '../../contract/logServerWorld.ts';
+import { all, GENERATION, only, openLoglet, value } from '../../contract/logServerWorld.ts';
 import { HttpCluster } from '../../support/logserver/httpCluster.ts';
 import { compileLogServer, LogServerProcess } from '../../support/logserver/process.ts';
 
@@ -126,6 +126,20 @@ describe('a store with a journal', () => {
     expect(await checkedTail(node, logletId)).toBe(150n);
   });
 
+  test('lists, reads and seals a copy in the middle of a checkpoint of many entries', async () => {
+    // The checkpoint starts with the 42nd of these commits, and pauses after every few entries.
+    for (let commits = 0; commits < 45; commits += 1) {
+      const entries = Array.from({ length: 500 }, (_, at) => anEntry(tail + BigInt(at), 10));
+      tail = value(await node.store({ logletId, entries, knownCommitted: tail })).localTail;
+      expect((await all(node.inventory())).at(-2)).toMatchObject({ state: { localTail: tail } });
+    }
+    expect(await checkedTail(node, logletId)).toBe(tail);
+    expect(value(only(await node.seal(GENERATION, [logletId]))).tailAtSeal).toBe(tail);
+    expect(await checkedTail(node, logletId)).toBe(tail);
+    crash('crashed');
+    await expectTail('crashed', tail);
+  });
+
   test('keeps a seal and the entries before it, and continues after a large entry', async () => {
     await store(3);
     await store(1, 900_000);
@@ -235,7 +249,7 @@ describe('a server process', () => {
     const { logletId } = await openLoglet([server.client]);
     let tail = 0n;
     // A lap holds about 133 of these commits, and a checkpoint starts after half of them.
-    for (const commits of [68, 140, 300]) {
+    for (const commits of [68, 75, 145, 280]) {
       const store = async () => {
         const entries = [anEntry(tail, 60_000)];
         tail = value(await server.client.store({ logletId, entries, knownCommitted: tail })).localTail;

@@ -130,15 +130,15 @@ export class Backlog {
     return this.#loglets.values();
   }
 
-  /** Visits the LMDB key and value of each entry. The key is valid during the visit, the value until `clear`. */
-  visitEntries(visit: (key: Buffer, value: Buffer) => void): void {
+  /** The entries as LMDB stores them. A key is valid until the next one, and a value until `clear`. */
+  *entries(): IterableIterator<{ readonly key: Buffer; readonly value: Buffer }> {
     const key = Buffer.allocUnsafe(AT.value - AT.key);
     for (const offsets of this.#offsets.values())
       for (const at of offsets) {
         // Unlike `copy`, a loop allocates nothing.
         for (let index = 0; index < key.length; index += 1)
           key[index] = this.#bytes[at + AT.key + index] as number;
-        visit(key, readValue(this.#bytes, at));
+        yield { key, value: readValue(this.#bytes, at) };
       }
   }
 }

@@ -23,7 +23,7 @@ interface JournaledOptions {
   readonly release: () => Promise<void>;
 }
 
-/** An LMDB transaction in progress, which applies the older backlog and moves the mark past it. */
+/** A checkpoint in progress, which applies the older backlog and moves the mark past it. */
 interface Checkpoint {
   readonly roomBytes: number;
   readonly mark: JournalMark | undefined;
@@ -34,7 +34,7 @@ interface Checkpoint {
  * An LMDB store with a write-ahead journal, so that an append takes one disk flush instead of two.
  *
  *   1. A small commit to open copies is written to the journal, and is then readable from the backlog.
- *   2. A checkpoint copies the backlog to LMDB and moves the mark in one transaction, while appends continue.
+ *   2. A checkpoint copies the backlog to LMDB and then moves the mark, while appends continue.
  *   3. Any other commit, such as a seal or a fence, is part of a checkpoint. It is therefore never durable
  *      without the appends before it, and no journal record from before it is ever replayed over it.
  *
@@ -58,6 +58,7 @@ export class JournaledStore extends LmdbLogStore {
   #checkpoint: Checkpoint | undefined;
   #failure: unknown;
   #wasUsed = false;
+  #isWaitingForCheckpoint = false;
 
   constructor(databases: Databases, options: JournaledOptions) {
     super(databases, options.reserve, options.release);
@@ -100,7 +101,7 @@ export class JournaledStore extends LmdbLogStore {
       const isSmall = isJournaled(writes);
       this.#wasUsed ||= isSmall;
       if (isSmall && (await this.#append(writes, roomBytes))) return;
-      await this.#checkpoint?.done;
+      await this.#finishCheckpoint();
       const needsMark = this.#mark !== undefined || (isSmall && roomBytes > 0);
       await this.#startCheckpoint(needsMark ? (await this.#openJournal())?.end : undefined, writes);
     });
@@ -126,7 +127,7 @@ export class JournaledStore extends LmdbLogStore {
     this.#roomBytes += roomBytes;
     const isDue =
       journal.end.from - this.#mark.from >= CHECKPOINT.sectors || this.#roomBytes >= CHECKPOINT.roomBytes;
-    if (isDue && this.#checkpoint === undefined) void this.#startCheckpoint(journal.end);
+    if (isDue && this.#checkpoint === undefined) void this.#startCheckpoint(journal.end, 'gradually');
     return true;
   }
 
@@ -140,10 +141,14 @@ export class JournaledStore extends LmdbLogStore {
   }
 
   /** The caller must hold the turn, and no other checkpoint may be in progress. */
-  #startCheckpoint(mark: JournalMark | undefined, writes: readonly Write[] = []): Promise<void> {
-    const owner = mark?.from === this.#mark?.from ? undefined : { owner: this.#options.owner, journal: mark };
+  #startCheckpoint(mark: JournalMark | undefined, writes: readonly Write[] | 'gradually'): Promise<void> {
+    const owner = { owner: this.#options.owner, journal: mark };
     [this.#older, this.#backlog] = [this.#backlog, this.#older];
-    const done = this.apply(writes, this.#older, owner).then(() => {
+    const applied =
+      writes === 'gradually'
+        ? this.applyGradually(this.#older, owner, () => this.#isWaitingForCheckpoint)
+        : this.apply(writes, this.#older, mark?.from === this.#mark?.from ? undefined : owner);
+    const done = applied.then(() => {
       this.#older.clear();
       this.#mark = mark;
       this.#checkpoint = undefined;
@@ -156,10 +161,16 @@ export class JournaledStore extends LmdbLogStore {
     return done;
   }
 
+  async #finishCheckpoint(): Promise<void> {
+    this.#isWaitingForCheckpoint = true;
+    await this.#checkpoint?.done;
+    this.#isWaitingForCheckpoint = false;
+  }
+
   async #clearMark(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    await this.#checkpoint?.done;
-    if (this.#mark !== undefined) await this.#startCheckpoint(undefined);
+    await this.#finishCheckpoint();
+    if (this.#mark !== undefined) await this.#startCheckpoint(undefined, []);
   }
 
   #checkIdle(): void {
