@@ -37,6 +37,7 @@ export const SUITES = {
     'integration/logserver/doors',
     'integration/logserver/durability',
     'integration/logserver/full',
+    'integration/logserver/journal',
     'integration/metastore/crash',
     'integration/metastore/http',
     'integration/operations/advice',

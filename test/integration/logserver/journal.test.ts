@@ -28,7 +28,7 @@ async function checkedTail(server: Pick<LogServer, 'read'>, logletId: LogletId):
     if (!answer.ok) expect(answer.refusal.code).not.toBe('corrupt');
     if (!answer.ok || answer.value.entries.length === 0) return from;
     for (const { payload } of answer.value.entries) {
-      expect(anEntry(from, payload.length).payload.equals(payload)).toBe(true);
+      if (!anEntry(from, payload.length).payload.equals(payload)) throw new Error(`entry ${from} differs`);
       from += 1n;
     }
   }
