@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer, type Server } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { sha256 } from '../../../src/core/canonical.ts';
+import { makeLogletId } from '../../../src/core/restate/loglets.ts';
 import { NODES } from '../../../src/core/restate/values.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import type { EtcdTls } from '../../support/etcd.ts';
@@ -77,6 +79,13 @@ test('records are read over TLS with the client certificate', async () => {
   const tls = { ca: certificates.ca, ...certificates.client };
   const cluster = new GrpcRestateCluster({ addresses: [address], requestTimeoutMs: 10_000, tls });
   onTestFinished(() => cluster.close());
-  const range = { logletId: 0n, from: 1n, to: 1n };
-  expect((await cluster.records.read(address, range)).records).toHaveLength(1);
+  // Each record is on two of the three nodes, so this node may lack any particular one.
+  const read = async ({ records }: Pick<GrpcRestateCluster, 'records'>, at: string) => {
+    const ranges = sandbox.logIds.map((logId) => ({ logletId: makeLogletId(logId, 0), from: 1n, to: 100n }));
+    const batches = await Promise.all(ranges.map((range) => records.read(at, range)));
+    return batches.flatMap((batch) => batch.records.map(({ body }) => sha256(body)));
+  };
+  const plain = await read(sandbox.cluster, sandbox.address('n1'));
+  expect(plain).not.toEqual([]);
+  expect(await read(cluster, address)).toEqual(expect.arrayContaining(plain));
 });

@@ -90,7 +90,7 @@ async function forgedContent(key: string, random: SeededRandom): Promise<Uint8Ar
       bytes[random.below(bytes.length)] = random.below(256);
       return bytes;
     case 3:
-      return closed(pick(SIGNERS, random), key, bytes.subarray(0, random.below(bytes.length)));
+      return Buffer.concat(closed(pick(SIGNERS, random), key, bytes.subarray(0, random.below(bytes.length))));
     default:
       return Buffer.concat([bytes, bytes]);
   }
