@@ -88,9 +88,12 @@ export class RecordFollower {
         return round.hasMore ? 0 : pacer.pauseAfter(clock.now() - began);
       },
     });
-    // A last round archives what was committed before the stop.
-    this.requestHeartbeat();
-    if (this.#failingSince === undefined) await this.#runRound();
+    // A last round archives what was committed before the stop. During a backlog it takes two, because the
+    // first one was read ahead.
+    for (let left = 2; left > 0 && this.#failingSince === undefined; left -= 1) {
+      this.requestHeartbeat();
+      if (!(await this.#runRound())?.hasMore) break;
+    }
     await this.#archiver.close();
   }
 

@@ -3,6 +3,8 @@ import { expect, test, vi } from 'vitest';
 import { sha256 } from '../../../../src/core/canonical.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import type { ArchivedRecord } from '../../../../src/core/restate/history.ts';
+import { Alarms } from '../../../../src/engines/follow/alarms.ts';
+import { RecordFollower } from '../../../../src/engines/restate/follow/recordFollower.ts';
 import { Setup } from '../../../support/restate/archiverSetup.ts';
 
 const LARGE = 9_000_000;
@@ -116,6 +118,24 @@ test('a round that was read ahead is complete only up to the time of that read',
   const round = await setup.archiver.runRound();
   expect(round.completeUntil).toBeLessThanOrEqual(readAt);
   expect(round.hasMore).toBe(true);
+});
+
+test('a follower that stops after reading ahead archives what was committed before the stop', async () => {
+  const setup = await Setup.begun();
+  const { logs, repository } = setup;
+  logs.append(0, 30, { bytes: 100_000 });
+  const stopping = new AbortController();
+  const put = repository.putIfAbsent.bind(repository);
+  vi.spyOn(repository, 'putIfAbsent').mockImplementationOnce(async (...args) => {
+    await settle();
+    logs.append(1, 5);
+    stopping.abort();
+    return await put(...args);
+  });
+  const emit = () => {};
+  await new RecordFollower({ ...logs.deps(repository), alarms: new Alarms(emit), emit }).run(stopping.signal);
+  expect(await setup.archived(0)).toHaveLength(40);
+  expect(await setup.archived(1)).toHaveLength(15);
 });
 
 test('closes while a large record waits for the next round', async () => {
