@@ -122,3 +122,23 @@ describeWith('s3', 'without any copy of a volume', () => {
     await sandbox.check({ restorePoint: { at: point.at, until } });
   });
 });
+
+describeWith(['s3', 'etcd'], 'with the metadata in etcd', () => {
+  test('a restored cluster survives the loss of its metadata, and can be restored again', async () => {
+    sandbox = await upWithSnapshots({ inBucket: false, metaStore: 'etcd' });
+    const { cli } = sandbox;
+    const apply = ['--apply', '--yes'];
+    await sandbox.until(sandbox.startLoad({ isPaced: false }), 10);
+    await sandbox.applied();
+    for (const name of ['first', 'second']) {
+      await cli.must(0, 'restore-point', 'create', '--name', name);
+      await cli.must(0, 'sandbox', 'wipe', ...sandbox.names);
+      await cli.must(0, 'sandbox', 'lose-metastore');
+      await cli.must(0, 'restore', '--to', name, ...apply);
+      if (name === 'second') break;
+      await cli.must(0, 'sandbox', 'lose-metastore');
+      await cli.must(0, 'rebuild-metastore', '--from-loglets', '--old-metastore-destroyed', ...apply);
+    }
+    await sandbox.check();
+  });
+});

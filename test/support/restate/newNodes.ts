@@ -16,13 +16,19 @@ import { keepSnapshotsInS3 } from './partitionSnapshots.ts';
  * Starts the bank with its snapshots in the real S3 server, and with the repository there too if `inBucket`
  * is set.
  */
-export async function upWithSnapshots({ inBucket }: { readonly inBucket: boolean }): Promise<RestateSandbox> {
+export async function upWithSnapshots({
+  inBucket,
+  metaStore = 'builtin',
+}: {
+  readonly inBucket: boolean;
+  readonly metaStore?: 'builtin' | 'etcd';
+}): Promise<RestateSandbox> {
   const s3 = await startS3();
   vi.stubEnv('AWS_ACCESS_KEY_ID', s3.accessKeyId);
   vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.secretAccessKey);
   const url = await keepSnapshotsInS3();
   const { RESTATE_WORKER__SNAPSHOTS__AWS_ENDPOINT_URL: endpoint } = process.env;
-  const sandbox = await RestateSandbox.up('builtin', ...(inBucket ? [] : ['--repo', 'file:///REPO']));
+  const sandbox = await RestateSandbox.up(metaStore, ...(inBucket ? [] : ['--repo', 'file:///REPO']));
   const repository = { url: `s3://${await s3.newBucket()}/dr`, endpoint: s3.endpoint, region: s3.region };
   const settings = {
     partitionSnapshots: { url, endpoint, region: s3.region },
