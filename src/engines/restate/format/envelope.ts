@@ -2,7 +2,7 @@ import { isInvocationId } from '../../../core/restate/invocationId.ts';
 import type { NamedInvocation, RecordContent, RecordFacts } from '../../../core/restate/records.ts';
 import { RULES, SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message } from './bilrost.ts';
-import { LazyValue } from './flexbufferReader.ts';
+import { findMember, findRoot, isMap, type LazyValue, readMember, toPath } from './flexbufferReader.ts';
 import { recordIn, unframeFlexbuffer } from './flexbuffers.ts';
 import {
   COMPRESSED_BILROST,
@@ -30,6 +30,21 @@ export const COMMAND = {
   upsertSchema: 20,
   upsertRules: 21,
 } as const;
+
+const IN_ENVELOPE = { command: toPath('command'), dedup: toPath('header', 'dest', 'Processor', 'dedup') };
+const IN_DEDUP = {
+  sender: toPath('producer_id', 'Partition'),
+  sequenceNumber: toPath('sequence_number', 'Sn'),
+};
+const IN_COMMAND = {
+  calls: [toPath('Invoke'), toPath('ProxyThrough')],
+  effect: toPath('InvokerEffect'),
+  sentUpTo: toPath('TruncateOutbox'),
+  schema: toPath('UpsertSchema'),
+  rules: toPath('UpsertRuleBook'),
+};
+const IN_EFFECT = { kind: toPath('kind'), invocation: toPath('invocation_id') };
+const IN_KIND = { deployment: toPath('PinnedDeployment', 'deployment_id'), failure: toPath('Failed') };
 
 /** Returns `undefined` for a record that is damaged or in an unknown format. */
 export function decodeRecord(body: Uint8Array): RecordContent | undefined {
@@ -62,30 +77,30 @@ function readEnvelope<T>(body: Uint8Array, read: (envelope: Envelope) => T): T |
 }
 
 function openFlexbufferEnvelope(body: Uint8Array): Envelope {
-  const envelope = LazyValue.of(unframeFlexbuffer(body, 1));
-  const command = envelope.get('command');
+  const envelope = findRoot(unframeFlexbuffer(body, 1));
+  const command = findMember(envelope, IN_ENVELOPE.command);
   if (command === undefined) throw new RangeError('the record has no command');
-  const dedup = envelope.get('header')?.get('dest')?.get('Processor')?.get('dedup');
-  const sender = dedup?.get('producer_id')?.get('Partition')?.read();
-  const sequenceNumber = dedup?.get('sequence_number')?.get('Sn')?.read();
+  // Most records are effects. A leader proposes those only to its own partition, so none is a message.
+  const effect = findMember(command, IN_COMMAND.effect);
+  const dedup = effect === undefined ? findMember(envelope, IN_ENVELOPE.dedup) : undefined;
+  const sender = readMember(dedup, IN_DEDUP.sender);
+  const sequenceNumber = sender === undefined ? undefined : readMember(dedup, IN_DEDUP.sequenceNumber);
   const isMessage = typeof sender === 'bigint' && typeof sequenceNumber === 'bigint';
-  const facts = decodeNamedCommand(command);
+  const facts = effect === undefined ? decodeNamedCommand(command) : decodeEffect(effect);
   return {
     facts: isMessage ? { message: { sender: Number(sender), sequenceNumber }, ...facts } : facts,
-    isCall: () => (command.get('Invoke') ?? command.get('ProxyThrough')) !== undefined,
-    readCommand: () => Object.values(recordIn(command.read()))[0],
+    isCall: () => IN_COMMAND.calls.some((path) => findMember(command, path) !== undefined),
+    readCommand: () => Object.values(recordIn(readMember(command)))[0],
   };
 }
 
 function decodeNamedCommand(command: LazyValue): RecordFacts {
-  const effect = command.get('InvokerEffect');
-  if (effect !== undefined) return decodeEffect(effect);
-  const sentUpTo = command.get('TruncateOutbox')?.read();
+  const sentUpTo = readMember(command, IN_COMMAND.sentUpTo);
   if (typeof sentUpTo === 'bigint') return { sentUpTo };
-  const schema = command.get('UpsertSchema');
-  if (schema !== undefined) return { register: { key: SCHEMA, value: toSchemaRegister(schema.read()) } };
-  const rules = command.get('UpsertRuleBook');
-  return rules === undefined ? {} : decodeRules(rules.get('command')?.read());
+  const schema = readMember(command, IN_COMMAND.schema);
+  if (schema !== undefined) return { register: { key: SCHEMA, value: toSchemaRegister(schema) } };
+  const rules = readMember(command, IN_COMMAND.rules);
+  return rules === undefined ? {} : decodeRules(recordIn(rules).command);
 }
 
 /** The variant of a header's deduplication field that marks a message from a partition. */
@@ -102,12 +117,12 @@ function openHeaderEnvelope(body: Uint8Array): Envelope {
   return {
     facts: message ? { message, ...facts } : facts,
     isCall: () => command === COMMAND.invoke || command === COMMAND.proxyThrough,
-    readCommand: () => openPayload(codec, payload)?.read(),
+    readCommand: () => readMember(openPayload(codec, payload)),
   };
 }
 
 function openPayload(codec: number, payload: Uint8Array): LazyValue | undefined {
-  return codec === CODEC.flexbuffers ? LazyValue.of(unframeFlexbuffer(payload, 0)) : undefined;
+  return codec === CODEC.flexbuffers ? findRoot(unframeFlexbuffer(payload, 0)) : undefined;
 }
 
 function decodeNumberedCommand(command: number, codec: number, payload: Uint8Array): RecordFacts {
@@ -122,7 +137,7 @@ function decodeNumberedCommand(command: number, codec: number, payload: Uint8Arr
       const value =
         codec === COMPRESSED_BILROST
           ? toCompressedSchemaRegister(payload)
-          : toSchemaRegister(openPayload(codec, payload)?.read());
+          : toSchemaRegister(readMember(openPayload(codec, payload)));
       return { register: { key: SCHEMA, value } };
     }
     default:
@@ -136,11 +151,11 @@ function decodeRules(command: Value | undefined): RecordFacts {
 }
 
 function decodeEffect(effect: LazyValue | undefined): RecordFacts {
-  const kind = effect?.get('kind');
-  const deployment = kind?.get('PinnedDeployment')?.get('deployment_id')?.read();
-  const hasEnded = kind?.isMap ? kind.get('Failed') !== undefined : kind?.read() === 'End';
+  const kind = findMember(effect, IN_EFFECT.kind);
+  const deployment = readMember(kind, IN_KIND.deployment);
+  const hasEnded = isMap(kind) ? findMember(kind, IN_KIND.failure) !== undefined : readMember(kind) === 'End';
   if (typeof deployment !== 'string' && !hasEnded) return {};
-  const invocation = effect?.get('invocation_id')?.read();
+  const invocation = readMember(effect, IN_EFFECT.invocation);
   if (typeof invocation !== 'string') return {};
   return typeof deployment === 'string' ? { pin: { invocation, deployment } } : { ended: invocation };
 }

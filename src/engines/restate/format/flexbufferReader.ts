@@ -3,43 +3,56 @@ import type { Value } from '../../../core/restate/values.ts';
 /**
  * Reads FlexBuffers (the schema-less sibling of FlatBuffers), the encoding of Restate's registers. We have
  * our own reader because the published one mixes number and bigint and fails on real values. Throws
- * `RangeError` on invalid input: `DataView` checks every offset, and nesting is bounded.
+ * `RangeError` on invalid input: every offset is checked, and nesting is bounded.
  */
 export function readFlexbuffer(bytes: Uint8Array): Value {
-  const reader = new Reader(bytes);
-  return reader.value(reader.root(), 0);
+  return new Reader(bytes).value(findRoot(bytes), 0);
 }
 
 /**
  * A value inside a FlexBuffer that has not been decoded yet. Reading a few members through it is much faster
  * than decoding the whole buffer. Damage is noticed only in the parts that are read.
  */
-export class LazyValue {
-  readonly #reader: Reader;
-  readonly #slot: Slot;
+export interface LazyValue extends Slot {
+  readonly bytes: Uint8Array;
+}
 
-  private constructor(reader: Reader, slot: Slot) {
-    this.#reader = reader;
-    this.#slot = slot;
-  }
+/** The keys that lead through nested maps, each with its terminating zero. */
+export type Path = readonly Uint8Array[];
 
-  static of(bytes: Uint8Array): LazyValue {
-    const reader = new Reader(bytes);
-    return new LazyValue(reader, reader.root());
-  }
+export function toPath(...keys: string[]): Path {
+  return keys.map((key) => new TextEncoder().encode(`${key}\0`));
+}
 
-  get isMap(): boolean {
-    return this.#slot.packed >> 2 === TYPE.map;
-  }
+/** The last two bytes hold the type and the width of the root value, which precedes them. */
+export function findRoot(bytes: Uint8Array): LazyValue {
+  const width = readByte(bytes, bytes.length - 1);
+  return { bytes, at: bytes.length - 2 - width, width, packed: readByte(bytes, bytes.length - 2) };
+}
 
-  get(key: string): LazyValue | undefined {
-    const slot = this.#reader.member(this.#slot, key);
-    return slot && new LazyValue(this.#reader, slot);
+/** A restore calls this several times for every record, so it allocates only its result. */
+export function findMember(value: LazyValue | undefined, path: Path): LazyValue | undefined {
+  if (value === undefined) return undefined;
+  let { bytes, at, width, packed } = value;
+  for (const key of path) {
+    if (packed >> 2 !== TYPE.map) return undefined;
+    const map = follow(bytes, at, width);
+    width = 1 << (packed & 3);
+    const index = findKey(bytes, map, width, key);
+    if (index < 0) return undefined;
+    at = map + index * width;
+    packed = readByte(bytes, map + readSize(bytes, map - width, width) * width + index);
   }
+  return { bytes, at, width, packed };
+}
 
-  read(): Value {
-    return this.#reader.value(this.#slot, 0);
-  }
+export function isMap(value: LazyValue | undefined): boolean {
+  return value !== undefined && value.packed >> 2 === TYPE.map;
+}
+
+export function readMember(value: LazyValue | undefined, path: Path = []): Value | undefined {
+  const member = findMember(value, path);
+  return member && new Reader(member.bytes).value(member, 0);
 }
 
 /**
@@ -94,18 +107,14 @@ const MAX_DEPTH = 64;
 
 class Reader {
   readonly #bytes: Uint8Array;
-  readonly #view: DataView;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** The last two bytes hold the type and the width of the root value, which precedes them. */
-  root(): Slot {
-    const end = this.#bytes.byteLength;
-    const width = this.#view.getUint8(end - 1);
-    return { at: end - 2 - width, width, packed: this.#view.getUint8(end - 2) };
+  /** A view is costly to create, and only wide numbers need one. */
+  get #view(): DataView {
+    return new DataView(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.byteLength);
   }
 
   value({ at, width, packed }: Slot, depth: number): Value {
@@ -124,49 +133,35 @@ class Reader {
       case TYPE.float:
         return this.#float(at, width);
       case TYPE.indirectInt:
-        return this.#int(this.#follow(at, width), inner);
+        return this.#int(follow(this.#bytes, at, width), inner);
       case TYPE.indirectUint:
-        return this.#uint(this.#follow(at, width), inner);
+        return this.#uint(follow(this.#bytes, at, width), inner);
       case TYPE.indirectFloat:
-        return this.#float(this.#follow(at, width), inner);
+        return this.#float(follow(this.#bytes, at, width), inner);
       case TYPE.key:
-        return this.#key(this.#follow(at, width));
+        return this.#key(follow(this.#bytes, at, width));
       case TYPE.string:
-        return decodeText(this.#sized(this.#follow(at, width), inner));
+        return decodeText(this.#sized(follow(this.#bytes, at, width), inner));
       case TYPE.blob:
-        return this.#sized(this.#follow(at, width), inner).slice();
+        return this.#sized(follow(this.#bytes, at, width), inner).slice();
       case TYPE.map:
-        return this.#map(this.#follow(at, width), inner, depth);
+        return this.#map(follow(this.#bytes, at, width), inner, depth);
       case TYPE.vector:
-        return this.#vector(this.#follow(at, width), inner, depth);
+        return this.#vector(follow(this.#bytes, at, width), inner, depth);
       default:
-        return this.#typedVector(type, this.#follow(at, width), inner, depth);
+        return this.#typedVector(type, follow(this.#bytes, at, width), inner, depth);
     }
-  }
-
-  /** Returns `undefined` unless the slot holds a map with this key, which must be ASCII. */
-  member(map: Slot, key: string): Slot | undefined {
-    if (map.packed >> 2 !== TYPE.map) return undefined;
-    const width = 1 << (map.packed & 3);
-    const at = this.#follow(map.at, map.width);
-    const count = this.#count(at, width);
-    const keys = this.#follow(at - 3 * width, width);
-    const keyWidth = this.#size(at - 2 * width, width);
-    for (let index = 0; index < count; index += 1)
-      if (this.#isKey(this.#follow(keys + index * keyWidth, keyWidth), key))
-        return { at: at + index * width, width, packed: this.#view.getUint8(at + count * width + index) };
-    return undefined;
   }
 
   withNumber(key: string, number: bigint): Uint8Array {
     const end = this.#bytes.byteLength;
-    const { at: rootAt, width: rootWidth, packed } = this.root();
+    const { at: rootAt, width: rootWidth, packed } = findRoot(this.#bytes);
     if (packed >> 2 !== TYPE.map) throw new RangeError('the value is not a map');
     const width = 1 << (packed & 3);
-    const at = this.#follow(rootAt, rootWidth);
-    const count = this.#count(at, width);
-    const keys = this.#follow(at - 3 * width, width);
-    const keyWidth = this.#size(at - 2 * width, width);
+    const at = follow(this.#bytes, rootAt, rootWidth);
+    const count = readCount(this.#bytes, at, width);
+    const keys = follow(this.#bytes, at - 3 * width, width);
+    const keyWidth = readSize(this.#bytes, at - 2 * width, width);
     const top = Math.ceil(end / WIDE) * WIDE;
     const elements = top + 3 * WIDE;
     const types = elements + count * WIDE;
@@ -180,14 +175,14 @@ class Reader {
     write(top + 2 * WIDE, count);
     for (let index = 0; index < count; index += 1) {
       const [from, to] = [at + index * width, elements + index * WIDE];
-      const own = this.#view.getUint8(at + count * width + index);
-      const isNumber = this.#key(this.#follow(keys + index * keyWidth, keyWidth)) === key;
+      const own = readByte(this.#bytes, at + count * width + index);
+      const isNumber = this.#key(follow(this.#bytes, keys + index * keyWidth, keyWidth)) === key;
       const type = isNumber ? TYPE.uint : own >> 2;
       made[types + index] = isInline(type) ? (type << 2) | WIDE_BITS : own;
       if (isNumber) write(to, number);
       else if (type === TYPE.float) out.setFloat64(to, this.#float(from, width), true);
       else if (type === TYPE.int) out.setBigInt64(to, this.#int(from, width), true);
-      else write(to, isInline(type) ? this.#uint(from, width) : to - this.#follow(from, width));
+      else write(to, isInline(type) ? this.#uint(from, width) : to - follow(this.#bytes, from, width));
     }
     write(root, root - elements);
     made.set([(TYPE.map << 2) | WIDE_BITS, WIDE], root + WIDE);
@@ -195,17 +190,17 @@ class Reader {
   }
 
   #map(at: number, width: number, depth: number): Value {
-    const keys = this.#follow(at - 3 * width, width);
-    const keyWidth = this.#size(at - 2 * width, width);
-    const keyAt = (index: number) => this.#key(this.#follow(keys + index * keyWidth, keyWidth));
+    const keys = follow(this.#bytes, at - 3 * width, width);
+    const keyWidth = readSize(this.#bytes, at - 2 * width, width);
+    const keyAt = (index: number) => this.#key(follow(this.#bytes, keys + index * keyWidth, keyWidth));
     return Object.fromEntries(this.#vector(at, width, depth).map((value, index) => [keyAt(index), value]));
   }
 
   #vector(at: number, width: number, depth: number): Value[] {
-    const count = this.#count(at, width);
+    const count = readCount(this.#bytes, at, width);
     const types = at + count * width;
     return Array.from({ length: count }, (_, index) =>
-      this.value({ at: at + index * width, width, packed: this.#view.getUint8(types + index) }, depth + 1),
+      this.value({ at: at + index * width, width, packed: readByte(this.#bytes, types + index) }, depth + 1),
     );
   }
 
@@ -217,7 +212,7 @@ class Reader {
     const isFixed = type >= TYPE.firstFixed && type <= TYPE.lastFixed;
     if (type !== TYPE.bools && (type < TYPE.firstTyped || type > TYPE.lastFixed))
       throw new RangeError(`unknown FlexBuffers type ${type}`);
-    const count = isFixed ? Math.floor((type - TYPE.firstFixed) / 3) + 2 : this.#count(at, width);
+    const count = isFixed ? Math.floor((type - TYPE.firstFixed) / 3) + 2 : readCount(this.#bytes, at, width);
     const packed = elementOf(type, isFixed) << 2;
     return Array.from({ length: count }, (_, index) =>
       this.value({ at: at + index * width, width, packed }, depth + 1),
@@ -225,7 +220,7 @@ class Reader {
   }
 
   #sized(at: number, width: number): Uint8Array {
-    const length = this.#count(at, width);
+    const length = readCount(this.#bytes, at, width);
     return this.#bytes.subarray(at, at + length);
   }
 
@@ -235,37 +230,8 @@ class Reader {
     return decodeText(this.#bytes.subarray(at, end));
   }
 
-  #isKey(at: number, key: string): boolean {
-    for (let index = 0; index < key.length; index += 1)
-      if (this.#view.getUint8(at + index) !== key.charCodeAt(index)) return false;
-    return this.#view.getUint8(at + key.length) === 0;
-  }
-
-  /** An offset counts backwards from its own position. */
-  #follow(at: number, width: number): number {
-    return at - this.#size(at, width);
-  }
-
-  /** Rejects a count above the size of the buffer, so that a damaged count cannot exhaust the memory. */
-  #count(at: number, width: number): number {
-    const count = this.#size(at - width, width);
-    if (count > this.#bytes.byteLength)
-      throw new RangeError(`${count} elements cannot fit in ${this.#bytes.byteLength} bytes`);
-    return count;
-  }
-
-  /** Like `#uint`, for an offset or a count. It avoids the cost of a bigint. */
-  #size(at: number, width: number): number {
-    if (width === 1) return this.#view.getUint8(at);
-    return width === 2 ? this.#view.getUint16(at, true) : Number(this.#uint(at, width));
-  }
-
   #uint(at: number, width: number): bigint {
-    if (width === 1) return BigInt(this.#view.getUint8(at));
-    if (width === 2) return BigInt(this.#view.getUint16(at, true));
-    if (width === 4) return BigInt(this.#view.getUint32(at, true));
-    if (width === 8) return this.#view.getBigUint64(at, true);
-    throw new RangeError(`invalid width of ${width} bytes`);
+    return width === WIDE ? this.#view.getBigUint64(at, true) : BigInt(readSize(this.#bytes, at, width));
   }
 
   #int(at: number, width: number): bigint {
@@ -277,6 +243,56 @@ class Reader {
     if (width === 8) return this.#view.getFloat64(at, true);
     throw new RangeError(`invalid float size of ${width} bytes`);
   }
+}
+
+function readByte(bytes: Uint8Array, at: number): number {
+  const byte = bytes[at];
+  if (byte === undefined) throw new RangeError('an offset is outside the buffer');
+  return byte;
+}
+
+/** Reads an unsigned integer without the cost of a bigint. It is exact below 2⁵³. */
+function readSize(bytes: Uint8Array, at: number, width: number): number {
+  if (at < 0 || at + width > bytes.length) throw new RangeError('an offset is outside the buffer');
+  if (width === 1) return bytes[at] as number;
+  return width === 2
+    ? (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
+    : readWideSize(bytes, at, width);
+}
+
+function readWideSize(bytes: Uint8Array, at: number, width: number): number {
+  if (width !== 4 && width !== WIDE) throw new RangeError(`invalid width of ${width} bytes`);
+  let size = 0;
+  for (let index = width - 1; index >= 0; index -= 1) size = size * 256 + readByte(bytes, at + index);
+  return size;
+}
+
+/** An offset counts backwards from its own position. */
+function follow(bytes: Uint8Array, at: number, width: number): number {
+  return at - readSize(bytes, at, width);
+}
+
+/** Rejects a count above the size of the buffer, so that a damaged count cannot exhaust the memory. */
+function readCount(bytes: Uint8Array, at: number, width: number): number {
+  const count = readSize(bytes, at - width, width);
+  if (count > bytes.length) throw new RangeError(`${count} elements cannot fit in ${bytes.length} bytes`);
+  return count;
+}
+
+/** Returns the index of a key in the map whose values begin at `map`, or -1. */
+function findKey(bytes: Uint8Array, map: number, width: number, key: Uint8Array): number {
+  const count = readCount(bytes, map, width);
+  const keys = follow(bytes, map - 3 * width, width);
+  const keyWidth = readSize(bytes, map - 2 * width, width);
+  const { length } = key;
+  for (let index = 0; index < count; index += 1) {
+    const at = follow(bytes, keys + index * keyWidth, keyWidth);
+    if (at < 0) throw new RangeError('a key is outside the buffer');
+    let same = 0;
+    while (same < length && bytes[at + same] === key[same]) same += 1;
+    if (same === length) return index;
+  }
+  return -1;
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -150,15 +150,15 @@ async function watchArchive(
   earlier: string | undefined,
   signal?: AbortSignal,
 ): Promise<{ readonly mark: string; readonly isGrowing: boolean } | undefined> {
+  const steady = steadyClock(clock);
+  let mark = await readMark(archive);
+  let markedAt = steady.now();
   if (earlier === undefined) {
     const { histories } = await archive.summarize();
     if (!histories.some((history) => isFollowed(history, histories))) return undefined;
   }
-  let mark = await readMark(archive);
   if (mark === earlier) return { mark, isGrowing: false };
   let changes = earlier === undefined ? 0 : 1;
-  const steady = steadyClock(clock);
-  let markedAt = steady.now();
   for (let polls = 1; polls <= WATCH.polls && changes < 2; polls += 1) {
     await steady.sleep(Math.max(0, markedAt + polls * WATCH.everyMs - steady.now()), signal);
     const current = await readMark(archive);

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { largest, smallest, sumBy } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import { type ArchivedRecord, findExtent } from '../../../core/restate/history.ts';
@@ -46,6 +47,8 @@ export interface ScanRequest {
 const LOOK_BACK = 1_000n;
 /** A leader logs a new deployment within this many records of the first invocation that uses it. */
 const LOOK_AHEAD = 10_000n;
+/** The next chunk is downloaded and inflated only while the event loop gets turns. */
+const RECORDS_PER_TURN = 256;
 
 /** Reads the records of a restore, and finds its cut. */
 export class Scan {
@@ -159,24 +162,17 @@ export class Scan {
   }
 
   async #scanLog(log: BaseLog, advance: (records: number) => void): Promise<void> {
-    const { at, reach } = this.#request;
     const { logId } = log;
     let next = log.from;
     this.readableUntil = 0;
     try {
       for await (const records of readRecords(this.#source, log, this.#limit(log))) {
-        for (const record of records) {
-          const createdAt = toMilliseconds(record);
-          if (record.lsn >= log.end && !this.#ends.has(logId)) {
-            if (createdAt <= at) this.readableUntil = Math.max(this.readableUntil, createdAt - 1);
-            else this.#ends.set(logId, record.lsn);
-          }
-          if (this.#ends.has(logId) && reach !== 'archive') return;
-          const content = decodeFacts(record.body);
-          this.#messages.add(logId, { lsn: record.lsn, createdAt }, content);
-          this.#services.add({ logId, lsn: record.lsn, createdAt }, content);
-          next = record.lsn + 1n;
+        for (let start = 0; start < records.length; start += RECORDS_PER_TURN) {
+          if (start > 0) await nextTurn();
+          if (!records.slice(start, start + RECORDS_PER_TURN).every((one) => this.#add(log, one))) return;
         }
+        const last = records.at(-1);
+        if (last !== undefined) next = last.lsn + 1n;
         advance(records.length);
       }
     } catch (error) {
@@ -186,6 +182,23 @@ export class Scan {
     }
     if (!this.#ends.has(logId)) this.#ends.set(logId, next);
     this.#readTo.set(logId, next);
+  }
+
+  /** Returns false if the scan of the log ends before this record. */
+  #add({ logId, end }: BaseLog, record: ArchivedRecord): boolean {
+    const { at, reach } = this.#request;
+    const { lsn } = record;
+    const createdAt = toMilliseconds(record);
+    if (lsn >= end && !this.#ends.has(logId)) {
+      if (createdAt <= at) this.readableUntil = Math.max(this.readableUntil, createdAt - 1);
+      else this.#ends.set(logId, lsn);
+    }
+    if (reach !== 'archive' && this.#ends.has(logId)) return false;
+    const content = decodeFacts(record.body);
+    const place = { logId, lsn, createdAt };
+    this.#messages.add(logId, place, content);
+    this.#services.add(place, content);
+    return true;
   }
 
   /**

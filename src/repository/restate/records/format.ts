@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { createHash, subtle } from 'node:crypto';
 import { promisify } from 'node:util';
 import { constants, inflateRaw, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
@@ -197,7 +197,7 @@ export async function readRecordObject(
   if (!found?.ok) return found;
   const stored = found.value;
   const checked = stored.subarray(0, Math.max(0, stored.length - DIGEST_BYTES));
-  if (!createHash('sha256').update(checked).digest().equals(stored.subarray(checked.length)))
+  if (!(await computeDigest(checked)).equals(stored.subarray(checked.length)))
     return { ok: false, problem: 'It does not match its checksum.' };
   try {
     if (!MAGIC.equals(checked.subarray(0, MAGIC.length))) throw new RangeError('unknown format');
@@ -208,6 +208,13 @@ export async function readRecordObject(
   } catch (cause) {
     throw new UnknownVersion(`read ${key}`, cause);
   }
+}
+
+/** Web Crypto hashes on another thread, but it copies its input, which a large object cannot afford. */
+async function computeDigest(bytes: Uint8Array): Promise<Buffer> {
+  if (bytes.length < INLINE_DEFLATED_BYTES || bytes.length >= LARGE_DEFLATED_BYTES)
+    return createHash('sha256').update(bytes).digest();
+  return Buffer.from(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>));
 }
 
 function parseHead(content: Buffer): z.infer<typeof headSchema> {

@@ -39,12 +39,13 @@ export function encodeRun(logId: number, records: readonly ArchivedRecord[]): Ru
 /** Throws `RangeError` unless the bytes hold exactly the run's records. */
 export function decodeRun({ from, to, bytes }: RunSlice): ArchivedRecord[] {
   const records: ArchivedRecord[] = [];
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let at = 0;
   for (let lsn = from; lsn < to; lsn += 1n) {
     const keysAt = at + RECORD_HEAD_BYTES;
-    const bodyAt = keysAt + bytes.readUInt32BE(at + 8);
-    const end = bodyAt + bytes.readUInt32BE(at + 12);
-    const createdAt = bytes.readBigUInt64BE(at);
+    const bodyAt = keysAt + view.getUint32(at + 8);
+    const end = bodyAt + view.getUint32(at + 12);
+    const createdAt = view.getBigUint64(at);
     records.push({ lsn, createdAt, keys: bytes.subarray(keysAt, bodyAt), body: bytes.subarray(bodyAt, end) });
     at = end;
   }

@@ -12,7 +12,13 @@ import {
 } from '../../../../src/engines/restate/format/bilrost.ts';
 import { encodeFiller } from '../../../../src/engines/restate/format/commands.ts';
 import { decodeFacts, decodeRecord } from '../../../../src/engines/restate/format/envelope.ts';
-import { LazyValue, readFlexbuffer } from '../../../../src/engines/restate/format/flexbufferReader.ts';
+import {
+  findRoot,
+  readFlexbuffer,
+  readMember,
+  toPath,
+} from '../../../../src/engines/restate/format/flexbufferReader.ts';
+import { decodeValue } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { writeFlexbuffer } from '../../../../src/engines/restate/format/flexbufferWriter.ts';
 import { encodeStoredRecords } from '../../../../src/engines/restate/format/storedRecords.ts';
 
@@ -97,9 +103,9 @@ test('a lazy value finds exactly the members that a decoded one has, even if one
   const map = fc.dictionary(key, fc.oneof(leaf, fc.dictionary(key, leaf)));
   fc.assert(
     fc.property(map, key, key, (value, outer, inner) => {
-      const member = LazyValue.of(writeFlexbuffer(value)).get(outer);
-      expect(member?.read()).toEqual(value[outer]);
-      expect(member?.get(inner)?.read()).toEqual(value[outer]?.[inner]);
+      const root = findRoot(writeFlexbuffer(value));
+      expect(readMember(root, toPath(outer))).toEqual(value[outer]);
+      expect(readMember(root, toPath(outer, inner))).toEqual(value[outer]?.[inner]);
     }),
   );
 });
@@ -115,6 +121,20 @@ const RECORDED: Record<string, Record<'call' | 'truncation', string>> = JSON.par
 );
 
 describe.each(Object.entries(RECORDED))('a record of Restate %s', (_, { call, truncation }) => {
+  test('with any one byte damaged, is rejected or has the facts that a full decoding finds', () => {
+    const intact = Buffer.from(call, 'base64');
+    for (const [at, byte] of intact.entries())
+      for (const mask of [0x01, 0x80, 0xff]) {
+        const damaged = Buffer.from(intact).fill(byte ^ mask, at, at + 1);
+        const [facts, whole] = [decodeFacts(damaged), decodeValue(damaged)];
+        if (!whole.ok || facts?.message === undefined) continue;
+        expect(whole.value.header.dest.Processor.dedup).toMatchObject({
+          producer_id: { Partition: BigInt(facts.message.sender) },
+          sequence_number: { Sn: facts.message.sequenceNumber },
+        });
+      }
+  });
+
   test('gives the sender, the sequence number, the callee and the caller of a call', () => {
     const content = decodeRecord(Buffer.from(call, 'base64'));
     expect(content?.message).toEqual({ sender: 0, sequenceNumber: 2n });
