@@ -1,5 +1,5 @@
-import { randomBytes } from 'node:crypto';
-import { Writable } from 'node:stream';
+import { createHash, randomBytes } from 'node:crypto';
+import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { restateClusterAt } from '../src/engines/restate/connect.ts';
@@ -74,7 +74,10 @@ export const restateRestore: Benchmark = {
         { ...answered, goal: { says: `≤ ${GOAL} ×`, met: answered.ratio <= GOAL } },
         await compare('until the command ends', ({ restore }) => restore.ms),
         await compare('loaded by Restate alone, without any check', ({ ownMs }) => ownMs),
-        await compare('the same, plus one download', ({ ownMs, downloadMs }) => ownMs + downloadMs),
+        await compare(
+          'the same, plus one download with SHA-256',
+          ({ ownMs, hashingMs }) => ownMs + hashingMs,
+        ),
       ],
       notes: [`The restore used at most ${Math.round(residentMb)} MB of memory.`],
     };
@@ -103,6 +106,8 @@ async function createPoint({ address, configFile }: Lab): Promise<void> {
 
 interface Round extends Restored {
   readonly downloadMs: number;
+  /** A download that also hashes each object. */
+  readonly hashingMs: number;
   readonly ownMs: number;
   readonly startMs: number;
   readonly bytes: number;
@@ -124,7 +129,7 @@ async function measureRound(lab: Lab, sends: number): Promise<Round> {
   return { ...restored, startMs, ownMs: await measureOwnRecovery(lab), ...download };
 }
 
-async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | 'bytes'>> {
+async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | 'hashingMs' | 'bytes'>> {
   const bucket = await openS3Repository(`s3://${s3.bucket}`, s3);
   const keys = await listed(bucket, 'dr/restate-bases/', (key) => (key.endsWith('.chunk') ? key : undefined));
   await bucket.close();
@@ -133,11 +138,14 @@ async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | '
     bytes += chunk.length;
     done();
   };
-  const downloadMs = await timed(() =>
-    TaskPool.each(keys, 4, async (Key) => {
-      const { Body } = await s3.client.send(new GetObjectCommand({ Bucket: s3.bucket, Key }));
-      await pipeline(Body as NodeJS.ReadableStream, new Writable({ write }));
-    }),
-  );
-  return { downloadMs, bytes };
+  const download = (consume: (body: Readable) => Promise<unknown>): Promise<number> =>
+    timed(() =>
+      TaskPool.each(keys, 4, async (Key) => {
+        const { Body } = await s3.client.send(new GetObjectCommand({ Bucket: s3.bucket, Key }));
+        await consume(Body as Readable);
+      }),
+    );
+  const downloadMs = await download((body) => pipeline(body, new Writable({ write })));
+  const hashingMs = await download((body) => pipeline(body, createHash('sha256').resume()));
+  return { downloadMs, hashingMs, bytes };
 }
