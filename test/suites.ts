@@ -44,6 +44,7 @@ export const SUITES = {
     'integration/operations/clockSkew',
     'integration/operations/keys',
     'integration/operations/membership',
+    'unit/engines/restate/restoreForecast',
   ],
   /**
    * Remote nodes and cloud storage. These tests need root, `.ci/install-remote` and `.ci/install-azurite`.
