@@ -89,7 +89,7 @@ export class RecordFollower {
       },
     });
     // A last round archives what was committed before the stop. During a backlog it takes two, because the
-    // first one was read ahead.
+    // first one was read ahead. The rest of a longer backlog is left to the next follower.
     for (let left = 2; left > 0 && this.#failingSince === undefined; left -= 1) {
       this.requestHeartbeat();
       if (!(await this.#runRound())?.hasMore) break;

@@ -80,7 +80,7 @@ function openFlexbufferEnvelope(body: Uint8Array): Envelope {
   const envelope = findRoot(unframeFlexbuffer(body, 1));
   const command = findMember(envelope, IN_ENVELOPE.command);
   if (command === undefined) throw new RangeError('the record has no command');
-  // Most records are effects. A leader proposes those only to its own partition, so none is a message.
+  // A leader proposes effects only to its own partition, so none is a message.
   const effect = findMember(command, IN_COMMAND.effect);
   const dedup = effect === undefined ? findMember(envelope, IN_ENVELOPE.dedup) : undefined;
   const sender = readMember(dedup, IN_DEDUP.sender);
