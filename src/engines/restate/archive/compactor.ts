@@ -1,6 +1,7 @@
 import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
 import type { HistoryWriter } from '../../../repository/restate/records/historyWriter.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
+import { decodeFacts } from '../format/envelope.ts';
 
 /**
  * Together these bound the number of batches that a reader downloads, and the memory of readers and writers.
@@ -91,7 +92,7 @@ export class Compactor {
       (at) => Math.abs(now - at) >= COMPACT_EVERY_MS,
     );
     if (!isOld && !this.#isRequested && writer.pendingBytes < COMPACT_BYTES) return;
-    await writer.compact({ isBehind: now - (writer.history.completeUntil ?? 0) > BEHIND_MS });
+    await writer.compact({ isBehind: now - (writer.history.completeUntil ?? 0) > BEHIND_MS, decodeFacts });
     this.#compactedAt = now;
     this.#isRequested = false;
     if (this.#mayDelete) this.#cleaning ??= this.#cleanUp();

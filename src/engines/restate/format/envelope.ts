@@ -55,7 +55,10 @@ export function decodeRecord(body: Uint8Array): RecordContent | undefined {
   }));
 }
 
-/** Like `decodeRecord`, but many times faster, because it reads only the fields that decide a cut. */
+/**
+ * Like `decodeRecord`, but many times faster, because it reads only the fields that decide a cut. Chunks
+ * store the results, so a change to them needs a new version in `factIndex.ts`.
+ */
 export function decodeFacts(body: Uint8Array): RecordFacts | undefined {
   return readEnvelope(body, ({ facts }) => facts);
 }

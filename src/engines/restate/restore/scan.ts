@@ -5,6 +5,7 @@ import { type ArchivedRecord, findExtent } from '../../../core/restate/history.t
 import { MessageLedger } from '../../../core/restate/messageLedger.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
+import type { IndexedSpan } from '../../../repository/restate/records/historyReader.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { decodeFacts } from '../format/envelope.ts';
 import { type InForce, type Pin, ServiceLedger } from './serviceLedger.ts';
@@ -166,14 +167,12 @@ export class Scan {
     let next = log.from;
     this.readableUntil = 0;
     try {
-      for await (const records of readRecords(this.#source, log, this.#limit(log))) {
-        for (let start = 0; start < records.length; start += RECORDS_PER_TURN) {
-          if (start > 0) await nextTurn();
-          if (!records.slice(start, start + RECORDS_PER_TURN).every((one) => this.#add(log, one))) return;
-        }
-        const last = records.at(-1);
-        if (last !== undefined) next = last.lsn + 1n;
-        advance(records.length);
+      for await (const records of this.#skim(log)) {
+        if ('index' in records) this.#addIndexed(logId, records);
+        else if (!(await this.#addAll(log, records))) return;
+        const count = 'index' in records ? Number(records.to - records.from) : records.length;
+        next += BigInt(count);
+        advance(count);
       }
     } catch (error) {
       // The records after the wanted moment are optional.
@@ -182,6 +181,36 @@ export class Scan {
     }
     if (!this.#ends.has(logId)) this.#ends.set(logId, next);
     this.#readTo.set(logId, next);
+  }
+
+  /** An index is enough for a chunk that lies wholly between the base and the wanted moment. */
+  async *#skim(log: BaseLog): AsyncIterable<readonly ArchivedRecord[] | IndexedSpan> {
+    const { archive } = this.#source;
+    const from = archive !== undefined && log.records === undefined ? log.from : log.end;
+    yield* readRecords(this.#source, log, from);
+    yield* archive?.skim(
+      log.logId,
+      { from, to: this.#limit(log) },
+      (chunk) => chunk.from >= log.end && toMilliseconds({ createdAt: chunk.newest }) <= this.#request.at,
+    ) ?? [];
+  }
+
+  #addIndexed(logId: number, { index, newest }: IndexedSpan): void {
+    if (!this.#ends.has(logId))
+      this.readableUntil = Math.max(this.readableUntil, toMilliseconds({ createdAt: newest }) - 1);
+    for (const { lsn, createdAt, facts } of index) {
+      const place = { logId, lsn, createdAt };
+      this.#messages.add(logId, place, facts);
+      this.#services.add(place, facts);
+    }
+  }
+
+  async #addAll(log: BaseLog, records: readonly ArchivedRecord[]): Promise<boolean> {
+    for (let start = 0; start < records.length; start += RECORDS_PER_TURN) {
+      if (start > 0) await nextTurn();
+      if (!records.slice(start, start + RECORDS_PER_TURN).every((one) => this.#add(log, one))) return false;
+    }
+    return true;
   }
 
   /** Returns false if the scan of the log ends before this record. */

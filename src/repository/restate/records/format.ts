@@ -3,13 +3,20 @@ import { promisify } from 'node:util';
 import { constants, inflateRaw, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
-import { digestSchema, positionSchema, toJson } from '../../../core/codec/common.ts';
+import { digestSchema, positionSchema, toBuffer, toJson } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { History, Progress } from '../../../core/restate/history.ts';
 import { allocateBuffer } from '../../../system/garbage.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
 import { type Repository, readObject } from '../../repository.ts';
+import {
+  type DecodeFacts,
+  decodeFactIndex,
+  encodeFactIndex,
+  endsWithFactIndex,
+  type IndexedFact,
+} from './factIndex.ts';
 import type { HistoryKeys } from './keys.ts';
 import { deflatedBound, deflateInto, type PackedRun, packRun } from './packedRuns.ts';
 import { joinSpans, type Run } from './runs.ts';
@@ -102,6 +109,8 @@ export type Floor = z.infer<typeof floorSchema>['logs'];
 export interface RecordObject {
   readonly runs: readonly Run[];
   readonly progress?: Progress;
+  /** Present if the index of a chunk was read instead of its records. */
+  readonly index?: readonly IndexedFact[];
 }
 
 export function encodeCheckpoint(key: string, { number: _, start, ...progress }: History): Uint8Array {
@@ -142,6 +151,7 @@ const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 4;
 /** The head of an object lies within this many of its deflated bytes. */
 const HEAD_BYTES = 256 * 1024;
+const CHUNK_HEAD_BYTES = 1024;
 const INLINE_DEFLATED_BYTES = 16 * 1024;
 const LARGE_DEFLATED_BYTES = 8 * 1024 * 1024;
 const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
@@ -161,24 +171,37 @@ export function encodeBatch(key: string, { runs, progress }: RecordObject): Prom
   return encode({ key, runs: described, progress }, runs.map(packRun));
 }
 
-/** Encodes consecutive runs of one log as a single run. */
-export async function encodeChunk(key: string, runs: readonly PackedRun[]): Promise<Buffer> {
+/** Encodes consecutive runs of one log as a single run. With `decode`, it also indexes them. */
+export async function encodeChunk(
+  key: string,
+  runs: readonly PackedRun[],
+  decode?: DecodeFacts,
+): Promise<Buffer> {
   const { from, to, oldest, newest } = joinSpans(runs);
   const sizeBytes = sumBy(runs, (run) => run.sizeBytes);
   const joined = { logId: runs[0]?.logId, from, to, oldest, newest, sizeBytes };
-  return (await encode({ key, runs: [joined] }, runs)).stored;
+  const index = decode && (await encodeFactIndex(runs, decode));
+  return (await encode({ key, runs: [joined] }, runs, index)).stored;
 }
 
-/** `"VLR1" · deflate(u32 length · JSON head · the records of each run) · SHA-256 of everything before it`. */
-async function encode(description: object, runs: readonly PackedRun[]): Promise<Encoded> {
+/**
+ * `"VLR1" · deflate(u32 length · JSON head · the records of each run) · index · SHA-256 of everything before
+ * it`. Inflating stops at the end of the stream, so a release that knows no index ignores it.
+ */
+async function encode(
+  description: object,
+  runs: readonly PackedRun[],
+  index: Buffer = Buffer.alloc(0),
+): Promise<Encoded> {
   const json = Buffer.from(toJson({ schemaVersion: 1, ...description }));
   const head = Buffer.concat([Buffer.alloc(LENGTH_BYTES), json]);
   head.writeUInt32BE(json.length);
   // Every copy of a large record adds to the follower's peak memory, so the result is assembled in place.
-  const stored = allocateBuffer(MAGIC.length + deflatedBound(head, runs) + DIGEST_BYTES);
+  const stored = allocateBuffer(MAGIC.length + deflatedBound(head, runs) + index.length + DIGEST_BYTES);
   MAGIC.copy(stored);
   const { size, packed } = await deflateInto(stored.subarray(MAGIC.length), head, runs);
-  const end = MAGIC.length + size;
+  stored.set(index, MAGIC.length + size);
+  const end = MAGIC.length + size + index.length;
   stored.set(createHash('sha256').update(stored.subarray(0, end)).digest(), end);
   return { stored: stored.subarray(0, end + DIGEST_BYTES), packed };
 }
@@ -188,10 +211,37 @@ async function encode(description: object, runs: readonly PackedRun[]): Promise<
  * understood. A large object is inflated only if `isNeeded` accepts one of its runs. Otherwise its runs have
  * no bytes.
  */
-export async function readRecordObject(
+export function readRecordObject(
   repository: Repository,
   key: string,
   isNeeded: (run: Omit<Run, 'bytes'>) => boolean = () => true,
+): Promise<Decoded<RecordObject> | undefined> {
+  return readChecked(repository, key, (deflated) => {
+    if (deflated.length < LARGE_DEFLATED_BYTES) return undefined;
+    const described = describeContent(key, deflated.subarray(0, HEAD_BYTES));
+    return described.ok && !described.value.runs.some(isNeeded) ? described : undefined;
+  });
+}
+
+/** Like `readRecordObject`, but returns a chunk's index instead of its bytes if it has a readable one. */
+export function skimChunk(repository: Repository, key: string): Promise<Decoded<RecordObject> | undefined> {
+  return readChecked(repository, key, (deflated) => {
+    if (!endsWithFactIndex(deflated)) return undefined;
+    try {
+      const described = describeContent(key, deflated.subarray(0, CHUNK_HEAD_BYTES));
+      const run = described.ok ? described.value.runs[0] : undefined;
+      return run && { ok: true, value: { runs: [run], index: decodeFactIndex(deflated, run.from) } };
+    } catch {
+      return undefined;
+    }
+  });
+}
+
+/** Verifies the checksum of an object, and inflates it unless `shortcut` returns a result. */
+async function readChecked(
+  repository: Repository,
+  key: string,
+  shortcut: (deflated: Buffer) => Decoded<RecordObject> | undefined,
 ): Promise<Decoded<RecordObject> | undefined> {
   const found = await readObject<Uint8Array>(repository, key, (value) => ({ ok: true, value }));
   if (!found?.ok) return found;
@@ -201,10 +251,8 @@ export async function readRecordObject(
     return { ok: false, problem: 'It does not match its checksum.' };
   try {
     if (!MAGIC.equals(checked.subarray(0, MAGIC.length))) throw new RangeError('unknown format');
-    const deflated = checked.subarray(MAGIC.length);
-    const described = deflated.length < LARGE_DEFLATED_BYTES ? undefined : describeContent(key, deflated);
-    if (described?.ok && !described.value.runs.some(isNeeded)) return described;
-    return await inflateContent(key, deflated);
+    const deflated = toBuffer(checked.subarray(MAGIC.length));
+    return shortcut(deflated) ?? (await inflateContent(key, deflated));
   } catch (cause) {
     throw new UnknownVersion(`read ${key}`, cause);
   }
@@ -222,8 +270,7 @@ function parseHead(content: Buffer): z.infer<typeof headSchema> {
   return headSchema.parse(JSON.parse(content.toString('utf8', LENGTH_BYTES, end)));
 }
 
-function describeContent(key: string, deflated: Uint8Array): Decoded<RecordObject> {
-  const start = deflated.subarray(0, HEAD_BYTES);
+function describeContent(key: string, start: Uint8Array): Decoded<RecordObject> {
   const head = parseHead(inflateRawSync(start, { finishFlush: constants.Z_SYNC_FLUSH }));
   if (head.key !== key) return MISPLACED;
   const runs = head.runs.map(({ sizeBytes: _, ...run }) => ({ ...run, bytes: Buffer.alloc(0) }));
@@ -232,7 +279,9 @@ function describeContent(key: string, deflated: Uint8Array): Decoded<RecordObjec
 
 /** With a buffer of this size, zlib inflates the content in one step, and need not join any pieces. */
 function guessContentSize(deflated: Uint8Array): number {
-  const start = inflateRawSync(deflated.subarray(0, 1024), { finishFlush: constants.Z_SYNC_FLUSH });
+  const start = inflateRawSync(deflated.subarray(0, CHUNK_HEAD_BYTES), {
+    finishFlush: constants.Z_SYNC_FLUSH,
+  });
   const headEnd = start.length < LENGTH_BYTES ? Infinity : LENGTH_BYTES + start.readUInt32BE(0);
   if (start.length < headEnd) return INFLATE.chunkSize;
   const size = headEnd + sumBy(parseHead(start).runs, ({ sizeBytes }) => sizeBytes);

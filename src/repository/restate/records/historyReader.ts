@@ -4,7 +4,8 @@ import { PortError } from '../../../core/errors.ts';
 import { type ArchivedRecord, findExtent, type History } from '../../../core/restate/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
-import { type ArchiveProblem, readRecordObject } from './format.ts';
+import type { IndexedFact } from './factIndex.ts';
+import { type ArchiveProblem, readRecordObject, skimChunk } from './format.ts';
 import { type ChunkRef, type HistoryKeys, parseChunkKey, type TimedSpan } from './keys.ts';
 import type { LoadedHistory } from './load.ts';
 import { decodeRun, joinSpans, type Run, type RunSlice, sliceRun } from './runs.ts';
@@ -29,7 +30,17 @@ export interface LogCoverage {
 /** A chunk in the repository, or records of batches that are already in memory. */
 type Piece = ChunkRef | Run;
 
+/** The facts of the records [from, to). `oldest` and `newest` are those of their whole chunk. */
+export interface IndexedSpan extends TimedSpan {
+  readonly index: readonly IndexedFact[];
+}
+
+type Part = RunSlice | IndexedSpan;
+type ChunkFilter = (chunk: TimedSpan) => boolean;
+
 const PARALLEL_CHECKS = 4;
+/** An index is used much faster than its chunk is downloaded. */
+const INDEXES_AHEAD = 3;
 /** Records are decoded only when their slice is due, because long-lived ones are costly to collect. */
 const SLICE_BYTES = 1024 * 1024;
 
@@ -80,17 +91,36 @@ export class HistoryReader {
    * Yields the records [from, to) in order, from verified objects, and downloads the next object meanwhile.
    * Throws `ArchiveDamage` at the first record that cannot be read.
    */
-  async *read(logId: number, { from, to }: Span): AsyncIterable<readonly ArchivedRecord[]> {
-    let pending = from < to ? this.#readAt(logId, { from, to }) : undefined;
-    for (let next = from; pending !== undefined; ) {
-      const slices: readonly RunSlice[] = await pending;
+  async *read(logId: number, span: Span): AsyncIterable<readonly ArchivedRecord[]> {
+    for await (const part of this.skim(logId, span, () => false)) if (!('index' in part)) yield part;
+  }
+
+  /** Like `read`, but yields the index instead of the records of an indexed chunk that `maySkim` accepts. */
+  async *skim(
+    logId: number,
+    { from, to }: Span,
+    maySkim: ChunkFilter,
+  ): AsyncIterable<readonly ArchivedRecord[] | IndexedSpan> {
+    const pending = new Map<bigint, Promise<readonly Part[]>>();
+    const request = (lsn: bigint): Promise<readonly Part[]> => {
+      const parts = pending.get(lsn) ?? this.#readAt(logId, { from: lsn, to }, maySkim);
+      pending.set(lsn, parts);
+      // The caller may stop before it needs this object.
+      parts.catch(() => {});
+      return parts;
+    };
+    for (let next = from; next < to; ) {
       const start = next;
+      const slices = await request(start);
       next = slices.at(-1)?.to ?? to;
-      pending = next < to ? this.#readAt(logId, { from: next, to }) : undefined;
-      // The caller may stop before it needs the next object.
-      pending?.catch(() => {});
+      for (const lsn of pending.keys()) if (lsn < next) pending.delete(lsn);
+      const count = slices.some((slice) => 'index' in slice) ? INDEXES_AHEAD : 1;
+      for (const lsn of predictReads(await this.#listPieces(logId), { from: next, to }, count))
+        void request(lsn);
       for (const slice of slices)
-        yield decodeRun(slice).slice(Math.max(0, Number(start - slice.from)), Number(to - slice.from));
+        yield 'index' in slice
+          ? { ...slice, from: start, index: slice.index.filter(({ lsn }) => lsn >= start) }
+          : decodeRun(slice).slice(Math.max(0, Number(start - slice.from)), Number(to - slice.from));
     }
   }
 
@@ -169,12 +199,11 @@ export class HistoryReader {
    * Returns at least the slice with the record at `from`. If an object is damaged, another one with the same
    * record is tried.
    */
-  async #readAt(logId: number, { from, to }: Span): Promise<readonly RunSlice[]> {
+  async #readAt(logId: number, { from, to }: Span, maySkim: ChunkFilter): Promise<readonly Part[]> {
     const pieces = await this.#listPieces(logId);
     let damage: ArchiveProblem | undefined;
-    const holding = pieces.filter((piece) => piece.from <= from && from < piece.to);
-    for (const piece of holding.sort((a, b) => ascending(b.to, a.to))) {
-      const found = await this.#load(logId, piece);
+    for (const piece of findHolders(pieces, from)) {
+      const found = await this.#load(logId, piece, piece.to <= to && maySkim(piece));
       if (!('problem' in found)) return found.filter((slice) => slice.to > from && slice.from < to);
       damage ??= found;
     }
@@ -182,15 +211,19 @@ export class HistoryReader {
     throw new ArchiveDamage(damage ?? this.#missing(logId, { from, to: resumesAt }));
   }
 
-  async #load(logId: number, piece: Piece): Promise<RunSlice[] | ArchiveProblem> {
+  async #load(logId: number, piece: Piece, skims = false): Promise<Part[] | ArchiveProblem> {
     if (!('key' in piece)) return sliceRun(piece, SLICE_BYTES);
     const { key, from, to } = piece;
     const records = { logId, from, to };
-    const found = await readRecordObject(this.#repository, key);
+    const found = await (skims ? skimChunk : readRecordObject)(this.#repository, key);
     if (found === undefined) return { key, state: 'missing', problem: 'It no longer exists.', records };
     if (!found.ok) return { key, state: 'damaged', problem: found.problem, records };
-    const [run] = found.value.runs;
-    if (run?.logId === logId && run.from === from && run.to === to) return sliceRun(run, SLICE_BYTES);
+    const {
+      runs: [run],
+      index,
+    } = found.value;
+    if (run?.logId === logId && run.from === from && run.to === to)
+      return index === undefined ? sliceRun(run, SLICE_BYTES) : [{ ...piece, index }];
     return { key, state: 'damaged', problem: 'It does not hold the records that its key states.', records };
   }
 
@@ -202,4 +235,17 @@ export class HistoryReader {
       records: { logId, from, to },
     };
   }
+}
+
+/** The pieces with this record. The one that reaches furthest comes first. */
+function findHolders(pieces: readonly Piece[], lsn: bigint): Piece[] {
+  return pieces.filter(({ from, to }) => from <= lsn && lsn < to).sort((a, b) => ascending(b.to, a.to));
+}
+
+/** The LSNs at which the first reads of a span begin, if no object is damaged. */
+function predictReads(pieces: readonly Piece[], { from, to }: Span, count: number): bigint[] {
+  const starts: bigint[] = [];
+  for (let lsn = from; lsn < to && starts.length < count; lsn = findHolders(pieces, lsn)[0]?.to ?? to)
+    starts.push(lsn);
+  return starts;
 }

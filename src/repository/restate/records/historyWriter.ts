@@ -3,6 +3,7 @@ import { findExtent, type History, mergeProgress, type Progress } from '../../..
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withRoomFor } from '../../../system/garbage.ts';
 import { listed, type Repository } from '../../repository.ts';
+import type { DecodeFacts } from './factIndex.ts';
 import { encodeBatch, encodeCheckpoint, encodeChunk, readCheckpoint } from './format.ts';
 import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
@@ -11,6 +12,13 @@ import { dropBelow, groupRuns, type PackedRun, packRun } from './packedRuns.ts';
 import { continueFrom, joinSpans, type Run } from './runs.ts';
 
 type PendingRuns = Map<number, readonly PackedRun[]>;
+
+interface Compaction {
+  /** Whether this writer lags. */
+  readonly isBehind?: boolean;
+  /** Without it, the chunks get no index. */
+  readonly decodeFacts?: DecodeFacts;
+}
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 const PARALLEL_WRITES = 4;
@@ -123,15 +131,12 @@ export class HistoryWriter {
     return isAhead((await loadHistory(this.#repository, this.#keys, 'summary')).history);
   }
 
-  /**
-   * Copies the pending records into chunks, and then writes a checkpoint that says so. Set `isBehind` if this
-   * writer lags.
-   */
-  async compact({ isBehind = false } = {}): Promise<void> {
+  /** Copies the pending records into chunks, and then writes a checkpoint that says so. */
+  async compact({ isBehind = false, decodeFacts }: Compaction = {}): Promise<void> {
     await this.adoptCheckpoints();
     const { history, pending } = await this.#gatherPending(isBehind);
     const groups = [...pending.values()].flatMap((runs) => groupRuns(runs, CHUNK_BYTES));
-    await TaskPool.each(groups, PARALLEL_WRITES, (runs) => this.#writeChunk(runs));
+    await TaskPool.each(groups, PARALLEL_WRITES, (runs) => this.#writeChunk(runs, decodeFacts));
     for (;;) {
       // A checkpoint must cover all that the previous one does, even if another writer is ahead of this one.
       const covered = mergeProgress(this.#covered, history);
@@ -190,10 +195,12 @@ export class HistoryWriter {
     }
   }
 
-  async #writeChunk(runs: readonly PackedRun[]): Promise<void> {
+  async #writeChunk(runs: readonly PackedRun[], decode: DecodeFacts | undefined): Promise<void> {
     const key = this.#keys.chunk(runs[0]?.logId ?? 0, joinSpans(runs));
     const size = sumBy(runs, ({ content }) => content.length);
-    await withRoomFor(size, async () => this.#repository.putIfAbsent(key, await encodeChunk(key, runs)));
+    await withRoomFor(size, async () =>
+      this.#repository.putIfAbsent(key, await encodeChunk(key, runs, decode)),
+    );
   }
 }
 

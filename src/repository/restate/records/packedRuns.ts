@@ -29,14 +29,17 @@ export function packRun({ bytes, ...span }: Run): PackedRun {
   return { ...span, sizeBytes: bytes.length, isDeflated: false, content: bytes };
 }
 
+export function unpackRun({ sizeBytes, isDeflated, content, ...span }: PackedRun): Run {
+  const options = { ...UNFINISHED, chunkSize: sizeBytes + constants.Z_MIN_CHUNK };
+  return { ...span, bytes: isDeflated ? inflateRawSync(content, options) : content };
+}
+
 /** Removes the records below the LSN `next` from consecutive runs. */
 export function dropBelow(runs: readonly PackedRun[], next: bigint): PackedRun[] {
   return runs.flatMap((run) => {
     if (run.to <= next) return [];
     if (run.from >= next) return [run];
-    const { sizeBytes: _, isDeflated, content, ...span } = run;
-    const bytes = isDeflated ? inflateRawSync(content, UNFINISHED) : content;
-    return continueFrom([{ ...span, bytes }], next).map(packRun);
+    return continueFrom([unpackRun(run)], next).map(packRun);
   });
 }
 
