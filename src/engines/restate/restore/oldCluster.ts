@@ -3,10 +3,11 @@ import type { ClusterSign } from '../../../core/restate/clusterSigns.ts';
 import { isFollowed } from '../../../core/restate/history.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import { listed } from '../../../repository/repository.ts';
-import { type Origin, readOrigin } from '../../../repository/restate/bases/origins.ts';
+import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { parseNumberedKey } from '../../../repository/restate/records/keys.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { cachedNodes } from '../observe/identity.ts';
@@ -37,10 +38,14 @@ export interface Search {
   readonly since?: ArchiveMarks | Promise<ArchiveMarks> | undefined;
 }
 
-/** A follower of idle logs writes every five seconds. The wait does not depend on any time of day. */
+/**
+ * A follower of idle logs writes every five seconds. The age of its last object cannot replace this wait: a
+ * clock may be wrong, and a replica of the bucket receives objects that are already old.
+ */
 const WATCH = { polls: 8, everyMs: 1_000 };
 /** Planning a restore takes at least this long if the archive has had a follower. */
 export const WATCH_MS: number = WATCH.polls * WATCH.everyMs;
+const ORIGINS_AT_A_TIME = 8;
 
 export async function findClusterSigns(
   context: RestateContext,
@@ -78,14 +83,16 @@ export async function findQuietArchives(context: RestateContext, signal: AbortSi
   const { backups, fingerprint: configured } = context.deps;
   if (backups === undefined || configured === undefined) return {};
   const marks: Record<string, string> = {};
-  const related = await listRelated(context.deps, backups, [configured]).catch(() => []);
-  await Promise.allSettled(
-    related.map(async (fingerprint) => {
-      const archive = new RecordArchive(backups.repository, fingerprint);
-      const watched = await watchArchive(context, archive, undefined, signal);
-      if (watched?.isGrowing === false) marks[String(fingerprint)] = watched.mark;
-    }),
-  );
+  const watch = async (fingerprint: bigint): Promise<void> => {
+    const archive = new RecordArchive(backups.repository, fingerprint);
+    const watched = await watchArchive(context, archive, undefined, signal);
+    if (watched?.isGrowing === false) marks[String(fingerprint)] = watched.mark;
+  };
+  const watchOthers = async (): Promise<void> => {
+    const related = await listRelated(context.deps, backups, [configured]);
+    await Promise.allSettled(related.filter((one) => one !== configured).map(watch));
+  };
+  await Promise.allSettled([watch(configured), watchOthers()]);
   return marks;
 }
 
@@ -123,13 +130,15 @@ async function listRelated(
   backups: SetBackups,
   roots: readonly bigint[],
 ): Promise<bigint[]> {
-  const unlisted = partitionSnapshots === undefined ? [] : await listUnlisted(partitionSnapshots);
-  const origins: Origin[] = [];
-  for (const fingerprint of new Set([...roots, ...(await backups.clusters()), ...unlisted])) {
-    // The damaged origin of another cluster must not prevent this restore.
-    const origin = await ignoreDrError(() => readOrigin(backups.repository, fingerprint), 'E_BAD_SNAPSHOT');
-    if (origin !== undefined) origins.push(origin);
-  }
+  const known = await Promise.all([
+    backups.clusters(),
+    partitionSnapshots ? listUnlisted(partitionSnapshots) : [],
+  ]);
+  // The damaged origin of another cluster must not prevent this restore.
+  const read = await TaskPool.each([...new Set([...roots, ...known.flat()])], ORIGINS_AT_A_TIME, (one) =>
+    ignoreDrError(() => readOrigin(backups.repository, one), 'E_BAD_SNAPSHOT'),
+  );
+  const origins = read.filter((origin) => origin !== undefined);
   const related = new Set(roots);
   // A set's iterator also visits the elements that are added on the way.
   for (const fingerprint of related)
@@ -150,6 +159,7 @@ async function watchArchive(
   earlier: string | undefined,
   signal?: AbortSignal,
 ): Promise<{ readonly mark: string; readonly isGrowing: boolean } | undefined> {
+  if (earlier === undefined && (await archive.isEmpty())) return undefined;
   const steady = steadyClock(clock);
   let mark = await readMark(archive);
   let markedAt = steady.now();

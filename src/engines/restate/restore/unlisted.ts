@@ -73,8 +73,14 @@ export async function publishOrigins(destination: Repository, repository: Reposi
 
 /** A view of the repository that also has the origins that are still waiting in the destination. */
 export function withUnlistedOrigins(repository: Repository, destination: Repository): Repository {
+  // An origin never changes, and a restore follows the origins many times. An absent one may still appear.
+  const origins = new Map<string, Uint8Array>();
+  const getOrigin = async (key: string): Promise<Uint8Array | undefined> => {
+    const bytes = origins.get(key) ?? (await repository.get(key));
+    if (bytes !== undefined) origins.set(key, bytes);
+    return bytes ?? (await destination.get(key));
+  };
   return withMethods(repository, {
-    get: async (key) =>
-      (await repository.get(key)) ?? (ORIGIN_KEY.test(key) ? await destination.get(key) : undefined),
+    get: (key) => (ORIGIN_KEY.test(key) ? getOrigin(key) : repository.get(key)),
   });
 }

@@ -48,6 +48,11 @@ export class RecordArchive {
     return numbers;
   }
 
+  /** Takes a single request. */
+  async isEmpty(): Promise<boolean> {
+    return (await this.#findFirstKey(clusterPrefix(this.fingerprint))) === undefined;
+  }
+
   /**
    * Describes every history with a few requests each, however many records it holds. It does not list the
    * chunks.
