@@ -104,7 +104,9 @@ async function archive(setting: Setting, backlog: Backlog): Promise<{ rate: numb
   const follower = await RestateFollower.start(setting, file);
   const rate = (1_000 * megabytes) / (performance.now() - began);
   const peak = readPeakMegabytes(follower.pid);
-  setting.say(`${rate.toFixed(1)} MB/s, ${peak.toFixed(0)} MB`);
+  setting.say(
+    `${rate.toFixed(1)} MB/s, ${peak.toFixed(0)} MB, /metrics within ${follower.slowestAnswerMs.toFixed(0)} ms`,
+  );
   await follower.stop();
   return { rate, peak };
 }

@@ -22,6 +22,8 @@ const KINDS = {
 
 /** A running `backup --follow --data` or `standby follow`. */
 export class RestateFollower {
+  /** The longest wait for /metrics, which shows how long the follower's event loop was blocked. */
+  slowestAnswerMs = 0;
   readonly #child: ChildProcess;
   readonly #metrics: string;
   readonly #lag: string;
@@ -95,7 +97,17 @@ export class RestateFollower {
   }
 
   async #read(name: string): Promise<number> {
-    const text = await (await fetch(new URL('/metrics', this.#metrics))).text();
-    return Number(new RegExp(`^vlog_dr_${name} (\\S+)$`, 'm').exec(text)?.[1]);
+    const began = performance.now();
+    try {
+      const text = await (await fetch(new URL('/metrics', this.#metrics))).text();
+      this.slowestAnswerMs = Math.max(this.slowestAnswerMs, performance.now() - began);
+      return Number(new RegExp(`^vlog_dr_${name} (\\S+)$`, 'm').exec(text)?.[1]);
+    } catch (error) {
+      const waitedMs = Math.round(performance.now() - began);
+      const state = await Promise.race([this.#closed.then((end) => `ended (${end})`), sleep(1_000, 'runs')]);
+      throw new Error(
+        `/metrics failed after ${waitedMs} ms (${(error as Error).cause}); the follower ${state}`,
+      );
+    }
   }
 }
