@@ -19,6 +19,7 @@ import {
   PARTITIONS,
   post,
   type Restored,
+  saveLineage,
   seconds,
   startLab,
   wipe,
@@ -44,9 +45,11 @@ export const restateReplay: Benchmark = {
     const lab = await startLab(setting, await startS3(setting));
     const { records, expectedMs, state } = await fill(setting, lab);
     const putBack = await saveOriginal(setting, lab);
+    const resetLineage = await saveLineage(setting, lab);
     const rounds: Round[] = [];
     while (rounds.length < (setting.quick ? 1 : 3)) {
       await putBack();
+      await resetLineage();
       const round = await measureRound(lab, state);
       setting.say(
         `${describeRestore(round)}; plan ${seconds(round.plan.ms)}, own replay ${seconds(round.ownMs)}`,

@@ -1,4 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto';
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
@@ -22,6 +23,7 @@ import {
   POLLING,
   post,
   type Restored,
+  saveLineage,
   seconds,
   startLab,
   wipe,
@@ -47,10 +49,12 @@ export const restateRestore: Benchmark = {
     setting.say('filling the partitions');
     await fill(lab, sends);
     setting.say('creating the restore point');
-    await createPoint(lab);
+    await withCache(lab, () => createPoint(lab));
+    const resetLineage = await saveLineage(setting, lab);
     const rounds: Round[] = [];
     for (let round = 1; round <= ROUNDS; round += 1) {
-      const measured = await measureRound(lab, sends);
+      const measured = await measureRound(lab, sends, resetLineage);
+      setting.say(`with the cache: ${describeRestore(measured.cached)}`);
       setting.say(
         `${describeRestore(measured)}; download ${seconds(measured.downloadMs)}, start ${seconds(measured.startMs)}`,
       );
@@ -68,11 +72,15 @@ export const restateRestore: Benchmark = {
       return { what: `${size} MiB, ${what}`, ours, peer, ratio: ours.median / baseline.median };
     };
     const answered = await compare('until the application answers', ({ answeredMs }) => answeredMs);
+    const cached = await compare('with `snapshotCache`, until it answers', (one) => one.cached.answeredMs);
     const residentMb = Math.max(...rounds.map(({ restore }) => restore.residentMb));
     return {
       lines: [
-        { ...answered, goal: { says: `≤ ${GOAL} ×`, met: answered.ratio <= GOAL } },
-        await compare('until the command ends', ({ restore }) => restore.ms),
+        ...[answered, cached].map((line) => ({
+          ...line,
+          goal: { says: `≤ ${GOAL} ×`, met: line.ratio <= GOAL },
+        })),
+        await compare('without the cache, until the command ends', ({ restore }) => restore.ms),
         await compare('loaded by Restate alone, without any check', ({ ownMs }) => ownMs),
         await compare(
           'the same, plus one download with SHA-256',
@@ -105,6 +113,7 @@ async function createPoint({ address, configFile }: Lab): Promise<void> {
 }
 
 interface Round extends Restored {
+  readonly cached: Restored;
   readonly downloadMs: number;
   /** A download that also hashes each object. */
   readonly hashingMs: number;
@@ -113,8 +122,14 @@ interface Round extends Restored {
   readonly bytes: number;
 }
 
-async function measureRound(lab: Lab, sends: number): Promise<Round> {
-  const { sandbox, s3 } = lab;
+async function withCache<T>({ configFile, s3 }: Lab, work: () => Promise<T>): Promise<T> {
+  await appendFile(configFile, `snapshotCache: s3://${s3.bucket}/cache\n`);
+  const result = await work();
+  await writeFile(configFile, (await readFile(configFile, 'utf8')).replace(/^snapshotCache:.*\n/m, ''));
+  return result;
+}
+
+async function restoreAndCount(lab: Lab, sends: number): Promise<Restored> {
   await wipe(lab);
   const restored = await measureRestore(lab, 'bench');
   const query = "SELECT count(*) AS sends FROM sys_invocation_status WHERE status = 'scheduled'";
@@ -122,11 +137,20 @@ async function measureRound(lab: Lab, sends: number): Promise<Round> {
     rows: { sends: number }[];
   };
   if (rows[0]?.sends !== sends) throw new Error(`${rows[0]?.sends} of ${sends} delayed sends were restored`);
+  return restored;
+}
+
+async function measureRound(lab: Lab, sends: number, resetLineage: () => Promise<void>): Promise<Round> {
+  const { sandbox, s3 } = lab;
+  await resetLineage();
+  const cached = await withCache(lab, () => restoreAndCount(lab, sends));
+  await resetLineage();
+  const restored = await restoreAndCount(lab, sends);
   await sandbox('kill', 'n1');
   const download = await measureDownload(s3);
   const startMs = await timed(() => Promise.all([sandbox('start', 'n1'), awaitState(lab)]));
   await sandbox('kill', 'n1');
-  return { ...restored, startMs, ownMs: await measureOwnRecovery(lab), ...download };
+  return { ...restored, cached, startMs, ownMs: await measureOwnRecovery(lab), ...download };
 }
 
 async function measureDownload(s3: S3Peer): Promise<Pick<Round, 'downloadMs' | 'hashingMs' | 'bytes'>> {

@@ -81,12 +81,27 @@ export async function awaitState({ ingress }: Lab): Promise<void> {
 
 export const POLLING = { forMs: 900_000, everyMs: 50 };
 
-/** Every round starts with nothing but the repository. */
+/** Every round starts without the node's data and without Restate's own snapshots. */
 export async function wipe({ sandbox, s3 }: Lab): Promise<void> {
   await sandbox('wipe', 'n1');
   const destination = await openS3Repository(`s3://${s3.bucket}/snapshots`, s3);
   await TaskPool.each(await listed(destination, '', (key) => key), 4, (key) => destination.delete(key));
   await destination.close();
+}
+
+/**
+ * Returns a function that removes the traces of later restores from the repository and the configuration.
+ * Otherwise each round would restore a cluster with one more predecessor than the round before.
+ */
+export async function saveLineage({ defer }: Setting, { s3, configFile }: Lab): Promise<() => Promise<void>> {
+  const repository = await openS3Repository(`s3://${s3.bucket}/dr`, s3);
+  defer(() => repository.close());
+  const [config, saved] = [await readFile(configFile), new Set(await listed(repository, '', (key) => key))];
+  return async () => {
+    const added = await listed(repository, '', (key) => (saved.has(key) ? undefined : key));
+    await TaskPool.each(added, 4, (key) => repository.delete(key));
+    await writeFile(configFile, config);
+  };
 }
 
 function listSteps({ stdout }: Ran): StepReport[] {

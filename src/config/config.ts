@@ -108,6 +108,8 @@ export interface RestateConfig extends CommonConfig {
   readonly processControl: ProcessControl;
   /** The location of the engine's own partition snapshots. */
   readonly partitionSnapshots?: RepositoryConfig;
+  /** A URL, which is opened with the other settings of `partitionSnapshots`. */
+  readonly snapshotCache?: string;
   /** The configuration file of this cluster's standby. */
   readonly standby?: string;
   /** How long a restore from the repository may take. */

@@ -330,6 +330,7 @@ export function normalizeRestate(
     ...pathsIn(input, ['localRunDir', 'standby'], file),
     ...resolveRepository(input.repository, overrides.repository, context),
     ...(partitionSnapshots && { partitionSnapshots }),
+    ...(input.snapshotCache !== undefined && { snapshotCache: input.snapshotCache }),
     ...(recoveryTimeObjectiveMs !== undefined && { recoveryTimeObjectiveMs }),
     timeouts: {
       requestMs: resolveRequestMs(input.timeouts?.requestMs, overrides.requestTimeoutMs, problems),

@@ -11,7 +11,7 @@ import { intolerableNodeset } from '../core/placement/policy.ts';
 import { findZooKeeperUrlProblem } from '../log/zookeeper/address.ts';
 import { REPOSITORY_FORMS, repositoryScheme } from '../repository/backends/schemes.ts';
 import { isOverheard, parseSocketPath } from '../system/network.ts';
-import type { AnyConfig, Config, ConfigProblem, EtcdConfig } from './config.ts';
+import type { AnyConfig, Config, ConfigProblem, EtcdConfig, RestateConfig } from './config.ts';
 import type { MemberConfig } from './members.ts';
 import { describeValue } from './problems.ts';
 import { findZooKeeperProblems } from './zookeeperMetaStore.ts';
@@ -106,6 +106,7 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
     config.driver === 'restate'
       ? addressProblems('partitionSnapshots.url', config.partitionSnapshots?.url)
       : [],
+  snapshotCacheIsUsable: (config) => (config.driver === 'restate' ? snapshotCacheProblems(config) : []),
   credentialsFitTheirStore: (config) => [
     ...credentialProblems('repository', config.repository),
     ...credentialProblems(
@@ -258,4 +259,20 @@ function widestNodeset(config: Config): NodesetMember[] {
     .sort((a, b) => a.turn - b.turn)
     .slice(0, config.durability.kind === 'any-of' ? undefined : config.nodesetSize)
     .map(({ server }) => ({ serverId: server.id, storeId: storeId(server.id), location: server.location }));
+}
+
+function snapshotCacheProblems({
+  snapshotCache,
+  partitionSnapshots,
+  repository,
+}: RestateConfig): ConfigProblem[] {
+  const path = 'snapshotCache';
+  if (snapshotCache === undefined) return [];
+  if (partitionSnapshots === undefined || repositoryScheme(partitionSnapshots.url) !== 's3')
+    return [
+      { path, expected: 'this key only with `partitionSnapshots` on S3', received: 'no such location' },
+    ];
+  if (`${snapshotCache}/`.startsWith(`${repository?.url.replace(/\/$/, '')}/`))
+    return [{ path, expected: 'a location outside the repository', received: 'one inside it' }];
+  return addressProblems(path, snapshotCache);
 }

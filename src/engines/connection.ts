@@ -7,6 +7,7 @@ import type { Repository } from '../repository/repository.ts';
 import type { SetBackups } from '../repository/restate/registerSets.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import { type Cluster, clientPorts } from './native/cluster.ts';
+import type { SnapshotCache } from './restate/backup/snapshotCache.ts';
 import type { NodeControl, RestateCluster } from './restate/cluster.ts';
 import type { RestateDeps } from './restate/observe/observe.ts';
 
@@ -33,6 +34,7 @@ export interface RestateConnection {
   readonly backups?: SetBackups;
   /** The repository of Restate's own partition snapshots, if the configuration names one. */
   readonly partitionSnapshots?: Repository;
+  readonly snapshotCache?: SnapshotCache;
   readonly clock: Clock;
   readonly random: Random;
   readonly reporter: Reporter;
@@ -59,9 +61,15 @@ export function openLog(
 }
 
 export function restateDeps(connection: RestateConnection): RestateDeps {
-  const { config, cluster, processControl, backups, partitionSnapshots } = connection;
+  const { config, cluster, processControl, backups, partitionSnapshots, snapshotCache } = connection;
   const { name, fingerprint } = config.cluster;
   const { recoveryTimeObjectiveMs } = config;
-  const optional = omitUndefined({ fingerprint, backups, partitionSnapshots, recoveryTimeObjectiveMs });
+  const optional = omitUndefined({
+    fingerprint,
+    backups,
+    partitionSnapshots,
+    snapshotCache,
+    recoveryTimeObjectiveMs,
+  });
   return { name, cluster, processControl, ...optional };
 }

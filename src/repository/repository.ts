@@ -78,6 +78,18 @@ export interface Repository {
    */
   locate?(key: string): Promise<ObjectLocation | undefined>;
 
+  /**
+   * Finds an object if the store's checksum shows that `putInParts` joined it from parts with these digests.
+   * The store computed that checksum when the object was written.
+   */
+  findJoined?(key: string, digests: readonly string[]): Promise<TaggedObject | undefined>;
+
+  /**
+   * Like `put`, but the store copies the content. Returns false if it cannot copy that object, or if the
+   * object no longer has its tag.
+   */
+  putCopy?(key: string, original: TaggedObject): Promise<boolean>;
+
   close(): Promise<void>;
 }
 
@@ -118,6 +130,11 @@ export interface ObjectLocation {
   readonly service: string;
   readonly bucket: string;
   readonly name: string;
+}
+
+export interface TaggedObject extends ObjectLocation {
+  /** Changes whenever the content does. */
+  readonly tag: string;
 }
 
 /** An object that is stored among the evidence but was rejected as evidence. */

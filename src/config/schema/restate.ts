@@ -148,6 +148,14 @@ export const restateConfigSchema = z.strictObject({
     .pick({ url: true, endpoint: true, region: true, pathStyle: true, credentials: true })
     .exactOptional()
     .describe("The same location as Restate's `worker.snapshots.destination`. Restore points need it."),
+  snapshotCache: z
+    .string()
+    .regex(/^s3:\/\/[^/]/, 's3://bucket/prefix')
+    .exactOptional()
+    .describe(
+      'An `s3://` URL on the store of `partitionSnapshots`. It holds an unencrypted copy of the newest ' +
+        'snapshots, from which a restore is faster.',
+    ),
   recoveryTimeObjective: z
     .string()
     .refine((text) => (parseDuration(text) ?? 0) >= SECOND_MS, 'a duration of at least 1s, such as 5m')

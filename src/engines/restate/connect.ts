@@ -7,6 +7,7 @@ import { credentialsIn, etcdOptions } from '../credentials.ts';
 import { type Context, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { from } from '../origin.ts';
 import { BackupsWithConfig } from './backup/savedConfig.ts';
+import { SnapshotCache } from './backup/snapshotCache.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
 import { DriverNodeControl } from './nodes/drivers/driverNodeControl.ts';
@@ -33,6 +34,10 @@ export async function connectRestate(
   const { partitionSnapshots: node } = config;
   const partitionSnapshots = node && (await openRepositoryAt(node, false));
   const { clock, random, reporter, prompter } = context;
+  // A store copies only within itself, so the cache shares the endpoint and the account of the destination.
+  const { snapshotCache: url } = config;
+  const cacheStore = node && url !== undefined ? await openRepositoryAt({ ...node, url }, false) : undefined;
+  const snapshotCache = cacheStore && new SnapshotCache(cacheStore, reporter);
   const writtenBy = `vlog-dr ${context.version}`;
   const backups = repository && new BackupsWithConfig({ repository, clock, writtenBy }, config.text);
   const connection: RestateConnection = {
@@ -44,7 +49,7 @@ export async function connectRestate(
     clock,
     random,
     reporter,
-    ...omitUndefined({ backups, partitionSnapshots }),
+    ...omitUndefined({ backups, partitionSnapshots, snapshotCache }),
   };
   const disconnect = async () => {
     if (decodedOrUndefined(cluster.lastChains, decodeChains)?.isWithheld)
@@ -57,6 +62,7 @@ export async function connectRestate(
     await platform.close?.();
     await repository?.close();
     await partitionSnapshots?.close();
+    await cacheStore?.close();
   };
   return { connection, disconnect };
 }

@@ -20,7 +20,7 @@ export type RecordBackupDeps = ArchiverDeps & BaseDeps & { readonly reporter: Re
 export const BASE_EVERY_MS = 3_600_000;
 
 export function recordBackupDeps(connection: RestateConnection, version: string): RecordBackupDeps {
-  const { cluster, clock, random, reporter, partitionSnapshots } = connection;
+  const { cluster, clock, random, reporter, partitionSnapshots, snapshotCache } = connection;
   const { backups, expected } = setBackupDeps(connection);
   const writtenBy = `vlog-dr ${version}`;
   return {
@@ -29,6 +29,7 @@ export function recordBackupDeps(connection: RestateConnection, version: string)
     random,
     reporter,
     partitionSnapshots,
+    snapshotCache,
     expected,
     writtenBy,
     repository: backups.repository,

@@ -141,6 +141,7 @@ function listRestateAddresses(config: RestateConfig): string[] {
     metaStore.kind === 'etcd' && `etcd ${metaStore.endpoints.join(', ')}`,
     partitionSnapshots &&
       `partition snapshots ${listOf(partitionSnapshots.url, partitionSnapshots.endpoint).join(' at ')}`,
+    config.snapshotCache !== undefined && `snapshot cache ${config.snapshotCache}`,
     control.kind !== 'hooks' && control.automatic === true && `nodes are controlled through ${control.kind}`,
     ...hooks.map((hook) => `a hook that runs on this machine: ${shellText(hook)}`),
   );

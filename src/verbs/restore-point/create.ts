@@ -51,7 +51,7 @@ async function createOfRestate(
   name?: string,
 ): Promise<PointCreated> {
   const points = openPoints(connection);
-  const { cluster, clock, reporter, config, random, partitionSnapshots } = connection;
+  const { cluster, clock, reporter, config, random, partitionSnapshots, snapshotCache } = connection;
   const repository = await withoutKnownDamage(points.repository, config.cluster.fingerprint);
   const stage = reporter.stage('pausing all logs');
   const watch = () =>
@@ -63,7 +63,7 @@ async function createOfRestate(
     points,
     backups: setBackupDeps(connection).backups,
     id: random.ulid(),
-    copying: { ...deps, ...owner, repository, partitionSnapshots, signal: app.signal },
+    copying: { ...deps, ...owner, repository, partitionSnapshots, snapshotCache, signal: app.signal },
     ...omitUndefined({ name, partitionSnapshots }),
   };
   const created = await createRestatePoint({ ...deps, watch }, request);

@@ -2,6 +2,7 @@ import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { listed } from '../../../src/repository/repository.ts';
+import { decodeBase, listFiles } from '../../../src/repository/restate/bases/format.ts';
 import { addMeasurement, readMeasurements } from '../../../src/repository/restate/bases/measurements.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
@@ -18,6 +19,19 @@ afterEach(async () => {
   sandbox = undefined;
   vi.unstubAllEnvs();
 });
+
+async function damageSnapshots(url: string): Promise<void> {
+  const repository = await openFileRepository(url);
+  const keys = await listed(repository, 'restate-bases/', (key) => key);
+  const { value } = decodeBase(await repository.get(keys.findLast((key) => key.includes('/bases/'))));
+  const digests = listFiles(value).flatMap(({ chunks }) => chunks);
+  expect(digests).not.toEqual([]);
+  for (const digest of digests)
+    await repository.put(
+      keys.find((key) => key.includes(digest)),
+      Buffer.of(0),
+    );
+}
 
 describeWith('s3', 'without any copy of a volume', () => {
   test('a restore point of three nodes is restored onto one new node', async () => {
@@ -101,7 +115,7 @@ describeWith('s3', 'without any copy of a volume', () => {
   });
 
   test('after an interrupted restore, the nodes accept the same moment but no other', async () => {
-    sandbox = await upWithSnapshots({ inBucket: false });
+    sandbox = await upWithSnapshots({ inBucket: false, hasCache: true });
     const { cli } = sandbox;
     const load = sandbox.startLoad({ isPaced: false });
     await sandbox.until(load, 5);
@@ -112,6 +126,8 @@ describeWith('s3', 'without any copy of a volume', () => {
     await replaceAllNodes(sandbox, ['x1']);
     const until = Date.now();
     await cli.must(0, 'restore', '--to', 'early', '--plan-out', cli.file('early.json'));
+    // From here on, a restore can succeed only with the files in the cache.
+    await damageSnapshots(`file://${cli.dir}.repo`);
 
     const afterStoring = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"store records"' } };
     const restore = (to: string) => ['restore', '--to', to, '--apply', '--yes'];

@@ -1,6 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { validated } from '../../support/inProcess.ts';
 import { describeWith } from '../../support/programs.ts';
 import { realClock } from '../../support/realClock.ts';
@@ -9,6 +10,7 @@ import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes
 import { keepSnapshotsInS3 } from '../../support/restate/partitionSnapshots.ts';
 import { recordEffects } from '../../support/restate/production.ts';
 import { eventually, RestateSandbox } from '../../support/restate.ts';
+import { keysWith } from '../../support/restateRecords.ts';
 import { FaultProxy } from '../../support/s3/faultProxy.ts';
 
 const cleanUps: (() => Promise<unknown>)[] = [];
@@ -36,7 +38,7 @@ async function changeConfig(sandbox: RestateSandbox, changes: object): Promise<v
 
 describeWith('s3', 'with the records archived in a bucket', () => {
   test('a moment is restored as a copy while the cluster runs, and with read-only keys after it is lost', async () => {
-    const production = await upWithSnapshots({ inBucket: true });
+    const production = await upWithSnapshots({ inBucket: true, hasCache: true });
     cleanUps.push(() => production.down());
     const { cli, bank } = production;
     const { cluster, repository, partitionSnapshots } = await readConfig(production);
@@ -48,6 +50,9 @@ describeWith('s3', 'with the records archived in a bucket', () => {
       return (await listBackups()).archive?.restorable.at(-1)?.until >= at;
     };
     await eventually('the first restorable moment', () => isRestorable(0));
+    const cache = await openS3Repository(`${partitionSnapshots.url}-cache`, partitionSnapshots);
+    cleanUps.push(() => cache.close());
+    await expect.poll(() => keysWith(cache, '.sst')).not.toEqual([]);
     const load = production.startLoad({ isPaced: false });
     await production.until(load, 20);
     await production.startJobs();

@@ -18,9 +18,11 @@ import { keepSnapshotsInS3 } from './partitionSnapshots.ts';
  */
 export async function upWithSnapshots({
   inBucket,
+  hasCache = false,
   metaStore = 'builtin',
 }: {
   readonly inBucket: boolean;
+  readonly hasCache?: boolean;
   readonly metaStore?: 'builtin' | 'etcd';
 }): Promise<RestateSandbox> {
   const s3 = await startS3();
@@ -32,6 +34,7 @@ export async function upWithSnapshots({
   const repository = { url: `s3://${await s3.newBucket()}/dr`, endpoint: s3.endpoint, region: s3.region };
   const settings = {
     partitionSnapshots: { url, endpoint, region: s3.region },
+    ...(hasCache && { snapshotCache: `${url}-cache` }),
     ...(inBucket && { repository }),
   };
   await appendFile(sandbox.cli.file('vlog-dr.yaml'), stringify(settings));

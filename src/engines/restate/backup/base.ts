@@ -26,6 +26,7 @@ import { decodeSet } from '../observe/observeLogs.ts';
 import { publishOrigins } from '../restore/unlisted.ts';
 import { readNewest } from './partitionSnapshots.ts';
 import { type ExpectedOwner, takeSet } from './registerSets.ts';
+import type { SnapshotCache } from './snapshotCache.ts';
 
 export interface BaseDeps {
   readonly cluster: RestateCluster;
@@ -36,6 +37,7 @@ export interface BaseDeps {
    * record.
    */
   readonly partitionSnapshots?: Repository | undefined;
+  readonly snapshotCache?: SnapshotCache | undefined;
   readonly expected: ExpectedOwner;
   readonly clock: Clock;
   readonly reporter: Pick<Reporter, 'stage'>;
@@ -104,7 +106,9 @@ export async function takeBase(
     writtenBy,
   };
   await confirm?.(base);
-  return await bases.write(base);
+  const written = await bases.write(base);
+  await deps.snapshotCache?.fill(deps, bases, written);
+  return written;
 }
 
 interface Copying {

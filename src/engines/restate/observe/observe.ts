@@ -21,6 +21,7 @@ import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { errorCodes, tlsFailure } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
 import type { EtcdRemains } from '../../metastore/survivors.ts';
+import type { SnapshotCache } from '../backup/snapshotCache.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
@@ -36,6 +37,7 @@ export interface RestateDeps {
   readonly backups?: SetBackups;
   /** Restate's own snapshot repository, if the configuration names it. */
   readonly partitionSnapshots?: Repository;
+  readonly snapshotCache?: SnapshotCache;
   readonly recoveryTimeObjectiveMs?: number;
 }
 

@@ -1,15 +1,12 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { DrError, ignorePortError, NoChange } from '../../../core/errors.ts';
 import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
-import { listed, type ObjectPart, type Repository } from '../../../repository/repository.ts';
-import {
-  type BaseFile,
-  type BaseLog,
-  type BaseSnapshot,
-  CHUNK_BYTES,
-} from '../../../repository/restate/bases/format.ts';
+import { listed, type Repository } from '../../../repository/repository.ts';
+import { listFileParts } from '../../../repository/restate/bases/fileParts.ts';
+import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
+import type { SnapshotCache } from '../backup/snapshotCache.ts';
 import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
 import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from './source.ts';
 
@@ -21,6 +18,7 @@ import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage }
 export interface Staging {
   readonly source: Source;
   readonly destination: Repository;
+  readonly cache?: SnapshotCache | undefined;
   readonly runId: string;
 }
 
@@ -56,7 +54,7 @@ export class SnapshotDamage extends DrError {
  * this deletes the copies and throws `SnapshotDamage`.
  */
 export async function stageSnapshots(
-  { source, destination, runId }: Staging,
+  { source, destination, cache, runId }: Staging,
   progress: Progress,
 ): Promise<void> {
   const files = source.base.logs.flatMap((log) => {
@@ -73,11 +71,16 @@ export async function stageSnapshots(
   // The largest files go first, so that none of them is left to be copied alone at the end.
   files.sort((a, b) => b.file.bytes - a.file.bytes);
   try {
+    // An object appears only when it is complete and verified, so a resumed run skips it.
+    const directories = [...new Set(files.map(({ key }) => key.replace(/[^/]*$/, '')))];
+    const lists = await TaskPool.each(directories, FILES_AT_A_TIME, (one) =>
+      listed(destination, one, (key) => key),
+    );
+    const staged = new Set(lists.flat());
     await withProgress(progress, work, (advance) =>
       TaskPool.each(files, FILES_AT_A_TIME, async ({ key, file }) => {
-        // An object appears only when it is complete and verified, so a resumed run skips it.
-        if ((await listed(destination, key, (found) => found)).includes(key)) return advance(file.bytes);
-        await copyFile({ source, destination, advance }, key, file);
+        if (staged.has(key)) return advance(file.bytes);
+        await copyFile({ source, destination, cache, advance }, key, file);
       }),
     );
   } catch (error) {
@@ -92,23 +95,10 @@ async function copyFile(
   key: string,
   file: BaseFile,
 ): Promise<void> {
-  const { source, destination, advance } = copying;
+  const { source, destination, cache, advance } = copying;
   const { bases } = source;
-  const parts: ObjectPart[] = [];
-  for (const [index, digest] of file.chunks.entries()) {
-    const location = await bases.repository.locate?.(bases.chunkKey(digest));
-    const bytes = Math.min(CHUNK_BYTES, file.bytes - index * CHUNK_BYTES);
-    const read = async (): Promise<Uint8Array> => {
-      const chunk = await bases.readChunk(digest);
-      advance(chunk.length);
-      return chunk;
-    };
-    parts.push({
-      digest,
-      read,
-      original: location && { ...location, bytes, onCopied: () => advance(bytes) },
-    });
-  }
+  if (await cache?.copy(bases, file, destination, key)) return advance(file.bytes);
+  const parts = await listFileParts(bases, file, advance);
   if (parts.length > 1 && destination.putInParts !== undefined)
     return await destination.putInParts(key, parts);
   await destination.put(key, Buffer.concat(await TaskPool.each(parts, 2, ({ read }) => read())));

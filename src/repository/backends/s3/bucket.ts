@@ -3,6 +3,7 @@ import { finished } from 'node:stream/promises';
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
+  CopyObjectCommand,
   CreateMultipartUploadCommand,
   DeleteObjectCommand,
   GetObjectCommand,
@@ -20,7 +21,7 @@ import { sha256 } from '../../../core/canonical.ts';
 import { PortError } from '../../../core/errors.ts';
 import { joinBuffers } from '../../../system/garbage.ts';
 import { errorCodes } from '../../../system/network.ts';
-import type { ByteRange } from '../../repository.ts';
+import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
 import type { BucketClient, CopiedPart, Page, Part, StagedPart, Upload } from '../bucketRepository.ts';
 import type { Attempt } from '../progress.ts';
@@ -149,7 +150,7 @@ export class S3Bucket implements BucketClient {
     const copy = new UploadPartCopyCommand({
       ...this.#upload(upload),
       PartNumber,
-      CopySource: [original.bucket, ...original.name.split('/')].map(encodeURIComponent).join('/'),
+      CopySource: toCopySource(original),
       CopySourceRange: `bytes=0-${original.bytes - 1}`,
     });
     let part = (await this.sdk.send(during(attempt, copy))).CopyPartResult;
@@ -177,6 +178,26 @@ export class S3Bucket implements BucketClient {
       MultipartUpload: { Parts },
     });
     await this.sdk.send(during(attempt, command));
+  }
+
+  /** Returns the ETag. The checksum of joined parts is the SHA-256 of their digests, and their number. */
+  async findJoined(name: string, digests: readonly string[], attempt: Attempt): Promise<string | undefined> {
+    const command = new HeadObjectCommand({ ...this.#object(name), ChecksumMode: 'ENABLED' });
+    const head = await this.#unlessMissing(this.sdk.send(during(attempt, command)));
+    const expected = `${toBase64(sha256(Buffer.from(digests.join(''), 'hex')))}-${digests.length}`;
+    return head?.ChecksumSHA256 === expected ? head.ETag : undefined;
+  }
+
+  /** Returns false if the original was replaced or deleted. */
+  async copy(name: string, original: TaggedObject, attempt: Attempt): Promise<boolean> {
+    const source = { CopySource: toCopySource(original), CopySourceIfMatch: original.tag };
+    const command = new CopyObjectCommand({ ...this.#object(name), ...source, ...this.#encryption });
+    try {
+      return (await this.#unlessMissing(this.sdk.send(during(attempt, command)))) !== undefined;
+    } catch (error) {
+      if (this.describe(error).status === 412) return false;
+      throw error;
+    }
   }
 
   async abortUpload(upload: Upload, attempt: Attempt): Promise<void> {
@@ -272,6 +293,10 @@ interface Content {
 
 interface SdkError {
   readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean };
+}
+
+function toCopySource({ bucket, name }: ObjectLocation): string {
+  return [bucket, ...name.split('/')].map(encodeURIComponent).join('/');
 }
 
 function toBase64(digest: string): string {

@@ -1,7 +1,7 @@
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
-import { isProbe, type ObjectLocation } from '../../repository.ts';
+import { assertRepositoryKey, isProbe, type ObjectLocation, type TaggedObject } from '../../repository.ts';
 import { type BucketAddress, parseBucketAddress } from '../bucketAddress.ts';
 import { BucketRepository } from '../bucketRepository.ts';
 import { S3Bucket, type S3Options } from './bucket.ts';
@@ -56,6 +56,21 @@ class S3Repository extends BucketRepository<S3Bucket> {
 
   async locate(key: string): Promise<ObjectLocation> {
     return { service: this.client.service, bucket: this.client.name, name: this.prefix + key };
+  }
+
+  async findJoined(key: string, digests: readonly string[]): Promise<TaggedObject | undefined> {
+    const tag = await this.requests.read(`head ${key}`, (attempt) =>
+      this.client.findJoined(this.prefix + key, digests, attempt),
+    );
+    return tag === undefined ? undefined : { ...(await this.locate(key)), tag };
+  }
+
+  async putCopy(key: string, original: TaggedObject): Promise<boolean> {
+    assertRepositoryKey(key);
+    if (original.service !== this.client.service) return false;
+    return await this.requests.write(`put ${key}`, (attempt) =>
+      this.client.copy(this.prefix + key, original, attempt),
+    );
   }
 
   protected history(key: string): Promise<History> {

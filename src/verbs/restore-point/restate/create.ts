@@ -106,6 +106,12 @@ export async function createRestatePoint(deps: BarrierDeps, request: CreateReque
   if (typeof base === 'string') warnings.push(base);
   const hasBase = typeof base === 'object';
   const { at } = await points.write({ ...point, ...(hasBase && { base: { id: base.id, at: base.at } }) });
+  if (hasBase)
+    await request.copying?.snapshotCache?.fill(
+      request.copying,
+      new Bases(points.repository, owner.fingerprint),
+      base,
+    );
   return {
     id,
     ...(name !== undefined && { name }),

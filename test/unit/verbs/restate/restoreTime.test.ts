@@ -116,3 +116,17 @@ test('the objective needs a unit and a Restate cluster', () => {
   for (const wrong of ['300', '0s', 'soon']) expect(() => parse(wrong)).toThrow('recoveryTimeObjective');
   expect(() => parse('5m', 'driver: native')).toThrow('only with `driver: restate`');
 });
+
+test('the snapshot cache must be on S3 like the snapshots, and outside the repository', () => {
+  const restate = 'driver: restate\ncluster: {name: a}\naddresses: ["http://127.0.0.1:1"]';
+  const parse = (url: string, rest = 'partitionSnapshots: {url: "s3://abc/snapshots"}') =>
+    parseConfigText(
+      `${restate}\nrepository: {url: "s3://abc/dr/"}\n${rest}\nsnapshotCache: ${url}`,
+      'vlog-dr.yaml',
+    );
+  expect(parse('s3://abc/dr-cache')).toMatchObject({ snapshotCache: 's3://abc/dr-cache' });
+  for (const wrong of ['true', 's3://', 'file:///cache', 's3://abc/dr', 's3://abc/dr/cache'])
+    expect(() => parse(wrong)).toThrow('snapshotCache');
+  for (const rest of ['', 'partitionSnapshots: {url: "gs://abc/snapshots"}'])
+    expect(() => parse('s3://abc/cache', rest)).toThrow('only with `partitionSnapshots` on S3');
+});

@@ -270,8 +270,9 @@ async function awaitNodes(input: Restoring): Promise<Members> {
   return membersStepSchema.parse(members);
 }
 
-function staging({ source, deps: { partitionSnapshots: destination }, journal }: Restoring): Staging {
-  if (destination !== undefined) return { source, destination, runId: journal.runId };
+function staging({ source, deps, journal }: Restoring): Staging {
+  const { partitionSnapshots: destination, snapshotCache: cache } = deps;
+  if (destination !== undefined) return { source, destination, cache, runId: journal.runId };
   throw new DrError('E_CONFIG', {
     message: 'The plan needs `partitionSnapshots`, and the configuration no longer has it.',
   });
