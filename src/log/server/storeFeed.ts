@@ -40,9 +40,10 @@ interface FeedOptions {
 const BACK_OFF = { firstMs: 20, mostMs: 1_000 };
 /**
  * How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty
- * batch.
+ * batch. It exceeds a writer's usual pause for garbage collection, because the next append would have to wait
+ * for that batch's commit.
  */
-const IDLE_FLUSH_MS = 3;
+const IDLE_FLUSH_MS = 10;
 
 /**
  * Sends a loglet's entries to one store, in order, with one batch in flight. Entries that accumulate
