@@ -11,6 +11,7 @@ import { dataBackup, dataRestore } from './data.ts';
 import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
 import { tableOf } from './harness/print.ts';
+import { watchStolenShare } from './harness/processUsage.ts';
 import { ROOT } from './harness/programs.ts';
 import { writeResults } from './harness/resultsPage.ts';
 import { logletKinds } from './logletKinds.ts';
@@ -128,7 +129,8 @@ async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> 
   const began = performance.now();
   try {
     const setting = await createSetting(benchmark.name, cleanups);
-    const outcome = await benchmark.run(setting);
+    const readStolenShare = watchStolenShare();
+    const outcome = noteStolenShare(await benchmark.run(setting), readStolenShare());
     await keep(benchmark.name, { quick: values.quick, machine, ...outcome });
     if (values.write)
       await writeResults(
@@ -141,6 +143,11 @@ async function runOne(benchmark: Benchmark, machine: Machine): Promise<Outcome> 
   } finally {
     await cleanUp(cleanups);
   }
+}
+
+function noteStolenShare(outcome: Outcome, share: number): Outcome {
+  const note = `The hypervisor took ${Math.round(100 * share)}% of the CPU time for other machines.`;
+  return share >= 0.02 ? { ...outcome, notes: [...(outcome.notes ?? []), note] } : outcome;
 }
 
 async function keep(name: string, result: object): Promise<void> {

@@ -30,3 +30,20 @@ function readStatFields(pid: number): string[] {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
+
+/**
+ * Returns a function that gives the share of the CPU time since this call that a hypervisor gave to other
+ * machines. The load average does not show it. It is `NaN` outside Linux.
+ */
+export function watchStolenShare(): () => number {
+  const read = (): { stolen: number; all: number } => {
+    const text = process.platform === 'linux' ? readFileSync('/proc/stat', 'utf8') : '';
+    const ticks = text.split(/\s+/, 9).slice(1).map(Number);
+    return { stolen: ticks.at(-1) ?? 0, all: ticks.reduce((sum, one) => sum + one, 0) };
+  };
+  const before = read();
+  return () => {
+    const { stolen, all } = read();
+    return (stolen - before.stolen) / (all - before.all);
+  };
+}
