@@ -64,6 +64,7 @@ export const SUITES = {
     'integration/faults/retire',
     'integration/faults/seal',
     'integration/playbook/killed',
+    'integration/playbook/wrongDiagnosis',
     'integration/restate/disasters',
     'integration/restate/drills',
     'integration/restate/frozenNode',
@@ -75,6 +76,7 @@ export const SUITES = {
     'integration/restate/sandboxLoad',
     'integration/restate/sleptThroughMove',
     'integration/restate/staleStore',
+    'property/fuzz/documents',
   ],
   /** Clusters, clients and records of every earlier release. Building the releases needs the registry. */
   releases: ['compat/slow/'],
