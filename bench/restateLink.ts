@@ -3,6 +3,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import type { SandboxStatus } from '../src/lab/sandbox/results.ts';
+import { newIdentity } from '../src/repository/signed/age.ts';
+import { PrivateKey } from '../src/repository/signed/key.ts';
 import { systemClock } from '../src/system/machine.ts';
 import { retry } from '../src/system/retry.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
@@ -63,6 +65,10 @@ async function measureBacklog(setting: Setting, recordBytes: number): Promise<Li
   const megabytes = (count * recordBytes) / 1e6;
   const near = await archive(setting, { config, addresses, megabytes, roundTripMs: 0 });
   const far = await archive(setting, { config, addresses, megabytes, roundTripMs: ROUND_TRIP_MS });
+  // Signing and encrypting each copy an object, which matters only for large records.
+  const keys = recordBytes < 1e6 ? undefined : await createKeys(dir);
+  const encrypted =
+    keys && (await archive(setting, { config, addresses, megabytes, roundTripMs: ROUND_TRIP_MS, keys }));
   await down();
   const [ratio, peak] = [far.rate / near.rate, Math.max(near.peak, far.peak)];
   return [
@@ -73,12 +79,25 @@ async function measureBacklog(setting: Setting, recordBytes: number): Promise<Li
       ratio,
       goal: { says: `≥ ${GOAL.ratio} ×`, met: ratio >= GOAL.ratio },
     },
-    {
-      what: `follower's peak memory, ${title}`,
-      ours: await statisticsOf([peak], 'MB'),
-      goal: { says: `≤ ${GOAL.megabytes} MB`, met: peak <= GOAL.megabytes },
-    },
+    await describePeak(title, peak),
+    ...(encrypted ? [await describePeak(`${title}, signed and encrypted`, encrypted.peak)] : []),
   ];
+}
+
+async function describePeak(title: string, peak: number): Promise<Line> {
+  return {
+    what: `follower's peak memory, ${title}`,
+    ours: await statisticsOf([peak], 'MB'),
+    goal: { says: `≤ ${GOAL.megabytes} MB`, met: peak <= GOAL.megabytes },
+  };
+}
+
+async function createKeys(dir: string): Promise<object> {
+  const [{ key, pem }, { identity, recipient }] = [PrivateKey.generate(), await newIdentity()];
+  const files = { file: join(dir, 'key.pem'), identity: join(dir, 'identity') };
+  await writeFile(files.file, pem, { mode: 0o600 });
+  await writeFile(files.identity, identity, { mode: 0o600 });
+  return { ...files, trusted: [key.text], recipients: [recipient] };
 }
 
 interface Backlog {
@@ -86,6 +105,7 @@ interface Backlog {
   readonly addresses: readonly string[];
   readonly megabytes: number;
   readonly roundTripMs: number;
+  readonly keys?: object;
 }
 
 /**
@@ -93,12 +113,12 @@ interface Backlog {
  * base.
  */
 async function archive(setting: Setting, backlog: Backlog): Promise<{ rate: number; peak: number }> {
-  const { config, addresses, megabytes, roundTripMs } = backlog;
+  const { config, addresses, megabytes, roundTripMs, keys } = backlog;
   setting.say(`archiving with a round trip of ${roundTripMs} ms`);
   const dial: Record<string, string> = {};
   for (const address of addresses) dial[address] = await startDelayedLink(setting, address, roundTripMs);
-  const file = `${config}.${roundTripMs}.yaml`;
-  const repository = await createRepository(setting, `${file}.repo`);
+  const file = `${config}.${roundTripMs}${keys ? '.keys' : ''}.yaml`;
+  const repository = { ...(await createRepository(setting, `${file}.repo`)), keys };
   await writeFile(file, stringify({ ...parse(await readFile(config, 'utf8')), dial, repository }));
   const began = performance.now();
   const follower = await RestateFollower.start(setting, file);
