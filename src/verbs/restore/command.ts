@@ -12,7 +12,7 @@ import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { restoreKind } from './native/log/apply.ts';
 import { observeAndPlan } from './native/log/observe.ts';
 import { planRestorePoint, restorePointKind } from './native/point/apply.ts';
-import { restoreFromRepository, usesVolumes } from './restate/repository/command.ts';
+import { restoreFromRepository } from './restate/repository/command.ts';
 import { seeingUnlisted } from './restate/repository/lineage.ts';
 import { restoreObjects, restoresObjects } from './restate/state/command.ts';
 import { planRestore, restoreRegistersKind } from './restate/volumes/apply.ts';
@@ -89,8 +89,8 @@ async function restoreRestateToPoint(
   wanted: string,
   options: Options<'restore'>,
 ): Promise<ExitCode> {
-  if (!(await usesVolumes(connection, wanted, options)))
-    return await restoreFromRepository(app, connection, wanted, options);
+  const exit = await restoreFromRepository(app, connection, wanted, options);
+  if (exit !== undefined) return exit;
   const found = await restatePoint(connection, wanted);
   const observed = await observeForRestore(restateDeps(connection), found, options.texts('lost'));
   const plan = planRestore(observed, {

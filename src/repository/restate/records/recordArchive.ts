@@ -32,8 +32,10 @@ export class RecordArchive {
    * is missing is found by its other objects.
    */
   async listNumbers(): Promise<number[]> {
-    const started = await listed(this.repository, historiesPrefix(this.fingerprint), parseNumberedKey);
-    const firstKey = await this.#findFirstKey(clusterPrefix(this.fingerprint));
+    const [started, firstKey] = await Promise.all([
+      listed(this.repository, historiesPrefix(this.fingerprint), parseNumberedKey),
+      this.#findFirstKey(clusterPrefix(this.fingerprint)),
+    ]);
     const oldestStored = parseHistoryNumber(firstKey ?? '') ?? Infinity;
     const oldest = Math.min(oldestStored, started[0] ?? Infinity);
     const numbers: number[] = [];

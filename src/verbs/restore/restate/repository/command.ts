@@ -31,7 +31,7 @@ import { digestContent, observeNodes } from './target.ts';
  * Whether a restore takes its data from the nodes' volumes rather than from the repository. Unless `--from`
  * says otherwise, the volumes are preferred.
  */
-export async function usesVolumes(
+async function usesVolumes(
   connection: RestateConnection,
   wanted: string,
   options: Options<'restore'>,
@@ -106,21 +106,20 @@ export async function restoreReadingOnce<T>(
   return await restore(await select(connection, wanted, { nearestProven }));
 }
 
-/** `restore --to` for Restate, onto empty nodes. */
+/** `restore --to` for Restate, onto empty nodes. Returns `undefined` if the data is to come from volumes. */
 export async function restoreFromRepository(
   app: PlanApp,
   connection: RestateConnection,
   wanted: string,
   options: Options<'restore'>,
-): Promise<ExitCode> {
+): Promise<ExitCode | undefined> {
   const timer = new RestoreTimer(connection);
   const accepted = options.texts('acceptUnproven');
-  if (accepted.some((value) => value !== 'cluster'))
-    throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
   const deps = restateDeps(connection);
   const nearestProven = options.flag('nearestProven');
   const copyRequest = parseCopyRequest(options);
   const [context, watching] = [{ deps, clock: app.clock }, new AbortController()];
+  // The watch takes longer than the rest of the planning, so it starts first.
   const since = copyRequest ? undefined : findQuietArchives(context, watching.signal);
   const restore = async ({ selection, old }: Selected): Promise<ExitCode> => {
     const cluster = { id: deps.fingerprint?.toString() ?? selection.source.fingerprint, name: deps.name };
@@ -149,6 +148,9 @@ export async function restoreFromRepository(
     return await finishPlan(app, connection, { plan, kind: timer.endPlanning(restoreClusterKind) }, options);
   };
   try {
+    if (await usesVolumes(connection, wanted, options)) return undefined;
+    if (accepted.some((value) => value !== 'cluster'))
+      throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
     // A plan that is only shown or is saved for later must have been checked completely.
     if (options.flag('apply') && options.text('planOut') === undefined)
       return await restoreReadingOnce(connection, { wanted, nearestProven }, restore);
