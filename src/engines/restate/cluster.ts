@@ -79,8 +79,8 @@ export interface RecordAccess {
     logletId: bigint,
   ): Promise<{ readonly tail: bigint; readonly sealed: boolean } | undefined>;
   /**
-   * Stores records on one log-server, in a loglet that no chain names yet. Storing the same records again is
-   * harmless.
+   * Stores records on one log-server, in a loglet that no chain names yet. Records that it already holds are
+   * skipped. It refuses a batch that would leave a gap, so several batches may be in flight and be retried.
    */
   store(
     address: string,
@@ -97,6 +97,11 @@ export interface RecordAccess {
     loglet: LogletWrite,
     batch: { readonly firstOffset: bigint; readonly records: readonly Omit<ArchivedRecord, 'lsn'>[] },
   ): Promise<void>;
+  /**
+   * Stores records as a sequencer does: it declares that all earlier ones are committed, so the log-server
+   * accepts a gap. It fails if the log-server's tail is beyond the first record.
+   */
+  feed(...write: Parameters<RecordAccess['storeArchived']>): Promise<void>;
   seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void>;
   /** Appends records to a partition's log through its leader, which must be the node at `address`. */
   append(address: string, partitionId: number, records: readonly NewRecord[]): Promise<void>;

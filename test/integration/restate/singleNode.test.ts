@@ -4,14 +4,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
+import { PortError } from '../../../src/core/errors.ts';
+import { makeLogletId } from '../../../src/core/restate/loglets.ts';
 import { NODES, PARTITIONS } from '../../../src/core/restate/values.ts';
 import { decodeNodes, decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
 import { LocalNodeControl, METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/local.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
+import { refillLoglet } from '../../../src/engines/restate/restore/records.ts';
 import { freePorts } from '../../../src/system/network.ts';
+import { withMethods } from '../../../src/system/ports.ts';
 import { runCli } from '../../support/cli.ts';
 import { realClock } from '../../support/realClock.ts';
 import { eventually } from '../../support/restate.ts';
+import { sampleRecords } from '../../support/restateRecords.ts';
 
 /**
  * One node that provisions itself, with a data layout and features that are not the defaults. The tests build
@@ -177,4 +182,33 @@ test('a restore point is restored once the durability mode is set as advised, ev
 
   await run(0, 'restore', '--to', 'p', '--apply', '--yes');
   expect(await onAll('get')).toEqual([1, 1, 1, 1, 1, 1]);
+});
+
+test('a new loglet gets every record despite an earlier attempt, lost requests and lost replies', async () => {
+  const loglet = { logletId: makeLogletId(99, 0), sequencer: { id: 1, generation: 0 } };
+  const all = sampleRecords(0, 1n, 41n).map((one) => ({ ...one, keys: Buffer.of() }));
+  await cluster.records.storeArchived(fabric, loglet, { firstOffset: 1n, records: all.slice(0, 7) });
+  const [lostRequests, lostReplies] = [new Set([11n, 31n]), new Set([16n, 36n])];
+  const lost = new PortError('outcomeUnknown', { subject: 'Store', message: 'no reply' });
+  const access = withMethods(cluster.records, {
+    async storeArchived(address, _, batch) {
+      if (lostRequests.delete(batch.firstOffset)) throw lost;
+      await cluster.records.storeArchived(address, loglet, batch);
+      if (lostReplies.delete(batch.firstOffset)) throw lost;
+    },
+  });
+  const records = Array.from({ length: 8 }, (_, index) => all.slice(5 * index, 5 * index + 5));
+  const refill = {
+    loglet,
+    holders: [fabric],
+    records,
+    extra: { batches: [] },
+    batchesAtATime: 4,
+    advance() {},
+  };
+  await refillLoglet({ access, clock: realClock }, refill);
+  const read = await cluster.records.read(fabric, { logletId: loglet.logletId, from: 1n, to: 99n });
+  const toText = ({ body }) => Buffer.from(body).toString();
+  expect(read.records.map(toText)).toEqual(all.map(toText));
+  expect([...lostRequests, ...lostReplies]).toEqual([]);
 });

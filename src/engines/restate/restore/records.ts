@@ -2,6 +2,7 @@ import { isPortError } from '../../../core/errors.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
 import type { Loglet } from '../../../core/restate/values.ts';
+import { mapAhead } from '../../../system/concurrency.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RecordAccess } from '../cluster.ts';
@@ -16,13 +17,14 @@ export interface Refill {
   readonly records: AsyncIterable<readonly ArchivedRecord[]>;
   /** Batches of records to append after the restored ones, and their creation time in milliseconds. */
   readonly extra: { readonly batches: readonly (readonly NewRecord[])[]; readonly createdAt: number };
+  readonly batchesAtATime: number;
   readonly advance: (records: number) => void;
 }
 
 /** Stores a log's records on every node of a new loglet, and seals it. Storing them again is harmless. */
 export async function refillLoglet(
   { access, clock }: { readonly access: RecordAccess; readonly clock: Clock },
-  { loglet, holders, records, extra, advance }: Refill,
+  { loglet, holders, records, extra, batchesAtATime, advance }: Refill,
 ): Promise<void> {
   const open = new Set(holders);
   const onEach = async (write: (address: string) => Promise<void>): Promise<void> => {
@@ -44,18 +46,23 @@ export async function refillLoglet(
     await Promise.all(writes);
   };
   let firstOffset = 1n;
-  for await (const read of records)
-    for (const batch of splitBySize(read)) {
-      await onEach((address) => access.storeArchived(address, loglet, { firstOffset, records: batch }));
-      firstOffset += BigInt(batch.length);
-      advance(batch.length);
-    }
+  const storeNext = async (batch: readonly ArchivedRecord[]): Promise<number> => {
+    const request = { firstOffset, records: batch };
+    firstOffset += BigInt(batch.length);
+    await onEach((address) => access.storeArchived(address, loglet, request));
+    return batch.length;
+  };
+  for await (const count of mapAhead(listBatches(records), batchesAtATime, storeNext)) advance(count);
   for (const batch of extra.batches) {
     const { createdAt } = extra;
     await onEach((address) => access.store(address, loglet, { firstOffset, records: batch, createdAt }));
     firstOffset += BigInt(batch.length);
   }
   await onEach((address) => access.seal(address, loglet, firstOffset));
+}
+
+async function* listBatches(records: Refill['records']): AsyncIterable<readonly ArchivedRecord[]> {
+  for await (const read of records) yield* splitBySize(read);
 }
 
 export function* splitBySize(records: readonly ArchivedRecord[]): Iterable<readonly ArchivedRecord[]> {

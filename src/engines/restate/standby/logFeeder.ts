@@ -83,7 +83,7 @@ export class LogFeeder {
       listHolders(view, loglet).map(async ({ id, address }) => {
         const hasBatch = (ahead.get(id) ?? 0n) > committed;
         const outcome =
-          hasBatch || (await attempt(() => deps.cluster.records.storeArchived(address, loglet, request)));
+          hasBatch || (await attempt(() => deps.cluster.records.feed(address, loglet, request)));
         if (isPortError(outcome)) reason = outcome.message;
         else stored.push(id);
         if (hasQuorum()) onQuorum();

@@ -46,7 +46,7 @@ function setUp(chain, fails = () => false) {
   const cluster = {
     registers: { get: async () => ({ version: 1, bytes }) },
     copies: async (address) => [{ ...servers[address - 1] }],
-    records: { storeArchived },
+    records: { feed: storeArchived },
   };
   const feeder = new LogFeeder({ deps: { cluster }, clock: realClock }, 0);
   const feed = (end: bigint, down = 0) => {

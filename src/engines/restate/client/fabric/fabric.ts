@@ -109,23 +109,20 @@ export class Fabric implements RecordAccess {
     await this.storeArchived(address, loglet, { firstOffset, records: stamped });
   }
 
-  async storeArchived(
-    ...[address, loglet, { firstOffset, records }]: Parameters<RecordAccess['storeArchived']>
-  ): Promise<void> {
-    const payload = encodeMessage([
-      [1, requestHeader(loglet.logletId, firstOffset)],
-      [4, firstOffset],
-      [5, encodeSequencer(loglet)],
-      [7, { message: [[0, encodeStoredRecords(records)]] }],
-    ]);
-    const call = {
-      service: SERVICE.logServerData,
-      type: 'Store',
-      sortCode: loglet.logletId,
-      payload,
-      changes: true,
-    };
-    await this.#callLogServer(address, call, ['ok']);
+  async storeArchived(...[address, loglet, batch]: Parameters<RecordAccess['storeArchived']>): Promise<void> {
+    // No record is declared committed, so the log-server accepts no gap, and its tail shows what it holds.
+    const call = toStoreCall(loglet, batch, 1n);
+    const reply = await this.#call(address, call);
+    const tail = decoded(address, () => reply.message(1).number(1));
+    // Only the sequencer may write below the tail.
+    const overlaps = readStatus(address, reply) === 'of another sequencer' && tail > batch.firstOffset;
+    if (!overlaps) return assertStatus(address, call, reply, ['ok']);
+    const records = batch.records.slice(Number(tail - batch.firstOffset));
+    if (records.length > 0) await this.storeArchived(address, loglet, { firstOffset: tail, records });
+  }
+
+  async feed(...[address, loglet, batch]: Parameters<RecordAccess['feed']>): Promise<void> {
+    await this.#callLogServer(address, toStoreCall(loglet, batch, batch.firstOffset), ['ok']);
   }
 
   async seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void> {
@@ -195,12 +192,8 @@ export class Fabric implements RecordAccess {
 
   async #callLogServer(address: string, call: FabricCall, accepted: readonly string[]): Promise<Message> {
     const reply = await this.#call(address, call);
-    const status = STATUSES[Number(decoded(address, () => reply.message(1).number(4)))] ?? 'unknown';
-    if (accepted.includes(status)) return reply;
-    throw new PortError(status === 'sealed' ? 'conflict' : 'unavailable', {
-      subject: `restate ${call.type} at ${address}`,
-      message: `the log-server replied with the status "${status}"`,
-    });
+    assertStatus(address, call, reply, accepted);
+    return reply;
   }
 
   async #call(address: string, call: FabricCall): Promise<Message> {
@@ -274,6 +267,33 @@ function requestHeader(logletId: bigint, committedTail: bigint): Uint8Array {
     [1, logletId],
     [2, committedTail],
   ]);
+}
+
+function toStoreCall(
+  loglet: LogletWrite,
+  { firstOffset, records }: Parameters<RecordAccess['feed']>[2],
+  committedTail: bigint,
+): FabricCall {
+  const payload = encodeMessage([
+    [1, requestHeader(loglet.logletId, committedTail)],
+    [4, firstOffset],
+    [5, encodeSequencer(loglet)],
+    [7, { message: [[0, encodeStoredRecords(records)]] }],
+  ]);
+  return { service: SERVICE.logServerData, type: 'Store', sortCode: loglet.logletId, payload, changes: true };
+}
+
+function readStatus(address: string, reply: Message): string {
+  return STATUSES[Number(decoded(address, () => reply.message(1).number(4)))] ?? 'unknown';
+}
+
+function assertStatus(address: string, call: FabricCall, reply: Message, accepted: readonly string[]): void {
+  const status = readStatus(address, reply);
+  if (accepted.includes(status)) return;
+  throw new PortError(status === 'sealed' ? 'conflict' : 'unavailable', {
+    subject: `restate ${call.type} at ${address}`,
+    message: `the log-server replied with the status "${status}"`,
+  });
 }
 
 function encodeKey({ partitionKey }: NewRecord): Uint8Array {

@@ -80,7 +80,15 @@ export function layOut({ plan, old }: Loading, members: Members): Layout {
   return { old, placement, addresses: members.map(({ dialled }) => dialled) };
 }
 
-const LOGS_AT_A_TIME = 4;
+const BATCHES_AT_A_TIME = 4;
+
+/**
+ * Logs that are stored together share the log-server's RocksDB files, and each small read of the replay must
+ * search every file that holds its log. Storing at most a quarter of the logs together keeps those files few.
+ */
+function countLogsAtATime(logs: number): number {
+  return Math.max(1, Math.min(BATCHES_AT_A_TIME, Math.floor(logs / 4)));
+}
 
 /**
  * Stores each log's records, followed by its fillers, in a loglet that no chain names yet. Set `isLeaderless`
@@ -95,9 +103,10 @@ export async function storeRecords(
   const { loglets } = layOut(loading, members).placement;
   const partitions = old.table?.partitions ?? [];
   const total = sumBy(plan.logs, ({ from, end }) => Number(end - from));
+  const logsAtATime = countLogsAtATime(plan.logs.length);
   const createdAt = plan.plannedAt * 1_000;
   await withProgress(loading, { title: 'storing the records', total, unit: 'records' }, (advance) =>
-    TaskPool.each(plan.logs, LOGS_AT_A_TIME, async ({ logId, end, fillers }) => {
+    TaskPool.each(plan.logs, logsAtATime, async ({ logId, end, fillers }) => {
       const loglet = loglets.get(Number(logId));
       const log = source.base.logs.find((one) => one.logId === Number(logId));
       const sender = partitions.find((one) => one.logId === Number(logId));
@@ -114,6 +123,7 @@ export async function storeRecords(
           holders: members.flatMap(({ id, dialled }) => (loglet.nodeset.includes(id) ? [dialled] : [])),
           records: readRecords(source, log, end),
           extra: { batches, createdAt },
+          batchesAtATime: Math.ceil(BATCHES_AT_A_TIME / logsAtATime),
           advance,
         },
       );
