@@ -112,7 +112,7 @@ describeWith('s3', 'with the records archived in a bucket', () => {
     // The first backup with keys that can write links the new cluster to the earlier moments.
     await changeConfig(production, { repository });
     await cli.run(['backup', '--data']);
-    await changeConfig(production, { partitionSnapshots: undefined });
+    await changeConfig(production, { partitionSnapshots: undefined, snapshotCache: undefined });
     const tested = await cli.must(
       0,
       'backups',
