@@ -1,10 +1,11 @@
-import { type Chain, lastSegment } from '../../core/chain.ts';
+import { lastSegment } from '../../core/chain.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal } from '../../core/errors.ts';
+import type { LogletId } from '../../core/ids.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
-import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
+import { type Reconfigured, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { type Applying, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { LogVerb } from '../../plans/severalLogs/flow.ts';
@@ -14,6 +15,7 @@ import { placementText, toPlacement } from './placement.ts';
 import {
   draftReconfigure,
   matchesRequest,
+  needsIntermediate,
   type ReconfiguredStep,
   type ReconfigurePlan,
   type ReconfigureResult,
@@ -39,19 +41,19 @@ function reconfigureSteps(
         installed.from({
           name: 'prepare',
           describe: `Seal loglet ${last.logletId}, and continue in a loglet that allows its successor to use ${wish.durability ? `the policy ${describeDurability(wish.durability)}. Changing the policy` : 'ZooKeeper. This first move to the ensemble'} takes two reconfigurations.`,
-          run: (input) => run(input, { suspect: last.logletId }),
+          run: async (input) => toStepResult(await run(input, { suspect: last.logletId })),
         }),
       installed.from({
         name: 'reconfigure',
         describe:
           `Seal ${prepare ? 'that loglet' : `loglet ${last.logletId}`} and continue in a new ` +
           `one on ${successor && placementText(successor)}.`,
-        run: (input) => run(input, { ...wish, suspect: (installed.optional ?? last).logletId }),
+        run: async (input) => toStepResult(await moveLog(input, (installed.optional ?? last).logletId)),
       }),
     ],
     result: async ({ cluster }) => {
       // The result comes from the register, because another client may have replaced our loglet already.
-      const now = toStepResult('superseded', await requireRegister(cluster, logId));
+      const now = toStepResult({ outcome: 'superseded', chain: await requireRegister(cluster, logId) });
       const result = now.logletId === installed.value.logletId ? installed.value : now;
       return { ...result, asWished: result.logletId !== last.logletId && matchesRequest(result, wish) };
     },
@@ -71,18 +73,36 @@ async function assertLast({ cluster, plan }: Applying<ReconfigurePlan>): Promise
   });
 }
 
-async function run(
+const MAX_ATTEMPTS = 8;
+
+/**
+ * A writer that meets our seal installs a successor of its own choice, and may win the race. That loglet is
+ * then replaced in turn. A loglet that was installed before our seal is left alone.
+ */
+async function moveLog(input: Applying<ReconfigurePlan>, planned: LogletId): Promise<Reconfigured> {
+  const { logId, wish } = input.plan;
+  let chain = await requireRegister(input.cluster, logId);
+  if (lastSegment(chain).logletId !== planned) return await run(input, { suspect: planned });
+  for (let attempt = 1; ; attempt += 1) {
+    const isAllowed = !needsIntermediate(chain, input.plan);
+    const result = await run(input, { ...(isAllowed && wish), suspect: lastSegment(chain).logletId });
+    chain = result.chain;
+    const isOurs = isAllowed && result.outcome === 'installed';
+    if (isOurs || matchesRequest(toStepResult(result), wish) || attempt === MAX_ATTEMPTS) return result;
+  }
+}
+
+function run(
   { cluster, plan }: Applying<ReconfigurePlan>,
   request: Parameters<typeof reconfigure>[1],
-): Promise<ReconfiguredStep> {
+): Promise<Reconfigured> {
   const { durability } = plan.wish;
   const nextRules = durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, durability);
   const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, plan.logId);
-  const { outcome, chain } = await reconfigure(ctx, request);
-  return toStepResult(outcome, chain);
+  return reconfigure(ctx, request);
 }
 
-function toStepResult(outcome: ReconfiguredStep['outcome'], chain: Chain): ReconfiguredStep {
+function toStepResult({ outcome, chain }: Reconfigured): ReconfiguredStep {
   const last = lastSegment(chain);
   const { logletId, start } = last;
   const { version, segments } = chain;

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { lastSegment } from '../../core/chain.ts';
+import { type Chain, lastSegment } from '../../core/chain.ts';
 import {
   durabilitySchema,
   type Frozen,
@@ -93,9 +93,6 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
   const held = new Set(responders);
   const sealable = isSealQuorum(system, held);
   const wouldSettle = sealable ? [] : setsThatWouldSeal(system, held);
-  const durability = isHosted(wish) ? successor?.durability : wish.durability;
-  const prepare =
-    durability !== undefined && !chain.nextRules.some((rule) => sameDurability(rule.durability, durability));
   const problems = listOf(
     !sealable &&
       last.loss === undefined &&
@@ -125,9 +122,18 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
       wouldSettle,
     },
     wish,
-    prepare,
+    prepare: needsIntermediate(chain, { wish, successor }),
     ...(successor && { successor }),
   };
+}
+
+/** Whether the rules of the last loglet forbid the requested policy or kind. */
+export function needsIntermediate(
+  { nextRules }: Chain,
+  { wish, successor }: { readonly wish: ReconfigurePlan['wish']; readonly successor?: Placement | undefined },
+): boolean {
+  const durability = isHosted(wish) ? successor?.durability : wish.durability;
+  return durability !== undefined && !nextRules.some((rule) => sameDurability(rule.durability, durability));
 }
 
 /** Formats a reconfiguration plan for the operator to review. */

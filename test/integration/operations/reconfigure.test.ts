@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
@@ -20,6 +20,50 @@ async function lastOf(cluster: TestCluster) {
   if (chain === undefined) throw new Error('no chain');
   return lastSegment(chain);
 }
+
+/** Applies a request while a writer wins the race for each of the command's installs that `wins` selects. */
+async function raceWithWriter(wish: RequestedChange, wins: (install: number) => boolean) {
+  const cluster = await TestCluster.start();
+  const ops = operationsOn(cluster);
+  const plan = await reconfigurePlan(ops, wish);
+  const written: string[] = [];
+  const compareAndSet = cluster.metaStore.compareAndSet.bind(cluster.metaStore);
+  let [installs, isWriting] = [0, false];
+  vi.spyOn(cluster.metaStore, 'compareAndSet').mockImplementation(async (...args) => {
+    if (!isWriting && wins(++installs)) {
+      isWriting = true;
+      written.push(`entry ${installs}`);
+      await cluster.client().append(payloads(`entry ${installs}`));
+      isWriting = false;
+    }
+    return compareAndSet(...args);
+  });
+  const result = await applyReconfigure({ cluster: ops, plan, journal: aJournal(ops) });
+  expect(written).not.toEqual([]);
+  expect(await texts(cluster.client())).toEqual(written);
+  return result;
+}
+
+describe('reconfigure, when a writer that meets the seal installs its own loglet first', () => {
+  it.each([
+    [{ kind: 'striped' }, [1, 2]],
+    [{ durability: { kind: 'majority' } }, [1]],
+    [{ durability: { kind: 'majority' } }, [2]],
+  ])('still reaches %j after losing the installs %j', async (wish, lost) => {
+    const result = await raceWithWriter(wish, (install) => lost.includes(install));
+    expect(result).toMatchObject({ outcome: 'installed', asWished: true });
+  });
+
+  it("keeps the writer's loglet if it satisfies the request", async () => {
+    const result = await raceWithWriter({ kind: 'native' }, () => true);
+    expect(result).toMatchObject({ outcome: 'superseded', asWished: true, segments: 2 });
+  });
+
+  it('gives up if the writer always wins', async () => {
+    const result = await raceWithWriter({ kind: 'striped' }, () => true);
+    expect(result).toMatchObject({ outcome: 'superseded', asWished: false, segments: 9 });
+  });
+});
 
 describe('reconfigure', () => {
   it('moves the log to exactly the named servers, where appends continue', async () => {
