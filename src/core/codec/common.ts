@@ -196,3 +196,8 @@ export const intervalSchema = z.strictObject({ from: positionSchema, to: positio
 export function toBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
+
+/** A `DataView` reads and writes a bigint without the temporary ones that the methods of `Buffer` allocate. */
+export function toDataView(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+}

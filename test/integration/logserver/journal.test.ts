@@ -2,11 +2,22 @@ import { cpSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
 import { crc32c } from '../../../src/core/codec/common.ts';
 import type { LogletId } from '../../../src/core/ids.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { openStore, openStoreReadOnly } from '../../../src/log/server/lmdb/open.ts';
+import { LmdbLogStore } from '../../../src/log/server/lmdb/store.ts';
 import { LogServerNode } from '../../../src/log/server/node.ts';
 import { all, GENERATION, only, openLoglet, value } from '../../contract/logServerWorld.ts';
 import { HttpCluster } from '../../support/logserver/httpCluster.ts';
@@ -127,7 +138,7 @@ describe('a store with a journal', () => {
   });
 
   test('lists, reads and seals a copy in the middle of a checkpoint of many entries', async () => {
-    // The checkpoint starts with the 42nd of these commits, and pauses after every few entries.
+    // Each of these commits is large enough to start a checkpoint.
     for (let commits = 0; commits < 45; commits += 1) {
       const entries = Array.from({ length: 500 }, (_, at) => anEntry(tail + BigInt(at), 10));
       tail = value(await node.store({ logletId, entries, knownCommitted: tail })).localTail;
@@ -136,6 +147,25 @@ describe('a store with a journal', () => {
     expect(await checkedTail(node, logletId)).toBe(tail);
     expect(value(only(await node.seal(GENERATION, [logletId]))).tailAtSeal).toBe(tail);
     expect(await checkedTail(node, logletId)).toBe(tail);
+    crash('crashed');
+    await expectTail('crashed', tail);
+  });
+
+  test('varies the size of its checkpoints, so that replicas do not take them together', async () => {
+    await store(1);
+    const apply = vi.spyOn(LmdbLogStore.prototype, 'apply');
+    onTestFinished(() => apply.mockRestore());
+    const sizes = [];
+    for (let previous = tail; tail < 3_000n; apply.mockClear()) {
+      const entries = Array.from({ length: 4 }, (_, at) => anEntry(tail + BigInt(at), 10));
+      tail = value(await node.store({ logletId, entries, knownCommitted: tail })).localTail;
+      if (apply.mock.calls.length === 0) continue;
+      await apply.mock.results[0].value;
+      sizes.push(Number(tail - previous));
+      previous = tail;
+    }
+    expect(new Set(sizes).size).toBeGreaterThan(3);
+    expect(Math.max(...sizes)).toBeLessThan(300);
     crash('crashed');
     await expectTail('crashed', tail);
   });
@@ -248,7 +278,7 @@ describe('a server process', () => {
     let server = await LogServerProcess.start(program.file, dir);
     const { logletId } = await openLoglet([server.client]);
     let tail = 0n;
-    // A lap holds about 133 of these commits, and a checkpoint starts after half of them.
+    // A lap holds about 133 of these commits, and a checkpoint starts after about every eighth.
     for (const commits of [68, 75, 145, 280]) {
       const store = async () => {
         const entries = [anEntry(tail, 60_000)];

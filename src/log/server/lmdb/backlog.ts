@@ -1,4 +1,5 @@
 import type { Entry } from '../../../core/chain.ts';
+import { toDataView } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogletRecord, Write } from '../store.ts';
@@ -30,11 +31,12 @@ export function encodeCommit(writes: readonly JournalWrite[]): Commit {
     sumBy(entries, ({ entry }) => AT.payload + entry.payload.length) +
       sumBy(values, ({ length }) => AT.value + length),
   ).fill(0);
+  const view = toDataView(bytes);
   let at = 0;
   for (const { copy, entry } of entries) {
     bytes.writeUInt32BE(AT.payload - AT.value + entry.payload.length, at);
     bytes.writeUIntBE(copy, at + AT.copy, 6);
-    bytes.writeBigUInt64BE(entry.position, at + AT.position);
+    view.setBigUint64(at + AT.position, entry.position);
     bytes.writeUInt32BE(entry.crc, at + AT.value);
     bytes.set(entry.payload, at + AT.payload);
     at = findEnd(bytes, at);
@@ -76,6 +78,7 @@ function readValue(bytes: Buffer, at: number): Buffer {
 export class Backlog {
   readonly #bytes = Buffer.allocUnsafeSlow(JOURNAL_BYTES);
   #length = 0;
+  #entryCount = 0;
   readonly #loglets = new Map<LogletId, LogletRecord>();
   /** The offsets of each copy's entries. Their positions ascend, because an open copy only grows. */
   readonly #offsets = new Map<number, number[]>();
@@ -88,6 +91,10 @@ export class Backlog {
     return backlog;
   }
 
+  get entryCount(): number {
+    return this.#entryCount;
+  }
+
   add({ bytes, loglets }: Commit): void {
     this.#bytes.set(bytes, this.#length);
     for (let at = 0; at < bytes.length; at = findEnd(bytes, at)) {
@@ -95,6 +102,7 @@ export class Backlog {
       if (copy === 0) continue;
       if (!this.#offsets.has(copy)) this.#offsets.set(copy, []);
       this.#offsets.get(copy)?.push(this.#length + at);
+      this.#entryCount += 1;
     }
     this.#length += bytes.length;
     for (const record of loglets) this.#loglets.set(record.logletId, record);
@@ -102,6 +110,7 @@ export class Backlog {
 
   clear(): void {
     this.#length = 0;
+    this.#entryCount = 0;
     this.#loglets.clear();
     this.#offsets.clear();
   }

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import type { Entry } from '../../../core/chain.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
@@ -12,8 +13,8 @@ import { estimateBytes, LmdbLogStore, type Reserve } from './store.ts';
 
 /** For a larger commit, writing the entries twice costs more than LMDB's second flush. */
 const JOURNALED = { payloadBytes: 64 * 1024, writes: 512 };
-/** A checkpoint starts when the backlog reaches either size. `roomBytes` limits the number of entries. */
-const CHECKPOINT = { sectors: SECTORS / 2, roomBytes: 20 * 1024 * 1024 };
+/** On average, a checkpoint starts when the backlog reaches either size. A larger one would delay appends. */
+const CHECKPOINT = { entries: 192, sectors: 1_024 };
 const IDLE_MS = 1_000;
 
 interface JournaledOptions {
@@ -58,7 +59,7 @@ export class JournaledStore extends LmdbLogStore {
   #checkpoint: Checkpoint | undefined;
   #failure: unknown;
   #wasUsed = false;
-  #isWaitingForCheckpoint = false;
+  #dueAt = drawCheckpointSize();
 
   constructor(databases: Databases, options: JournaledOptions) {
     super(databases, options.reserve, options.release);
@@ -101,7 +102,7 @@ export class JournaledStore extends LmdbLogStore {
       const isSmall = isJournaled(writes);
       this.#wasUsed ||= isSmall;
       if (isSmall && (await this.#append(writes, roomBytes))) return;
-      await this.#finishCheckpoint();
+      await this.#checkpoint?.done;
       const needsMark = this.#mark !== undefined || (isSmall && roomBytes > 0);
       await this.#startCheckpoint(needsMark ? (await this.#openJournal())?.end : undefined, writes);
     });
@@ -126,8 +127,9 @@ export class JournaledStore extends LmdbLogStore {
     this.#backlog.add(commit);
     this.#roomBytes += roomBytes;
     const isDue =
-      journal.end.from - this.#mark.from >= CHECKPOINT.sectors || this.#roomBytes >= CHECKPOINT.roomBytes;
-    if (isDue && this.#checkpoint === undefined) void this.#startCheckpoint(journal.end, 'gradually');
+      journal.end.from - this.#mark.from >= this.#dueAt.sectors ||
+      this.#backlog.entryCount >= this.#dueAt.entries;
+    if (isDue && this.#checkpoint === undefined) void this.#startCheckpoint(journal.end, []);
     return true;
   }
 
@@ -141,13 +143,10 @@ export class JournaledStore extends LmdbLogStore {
   }
 
   /** The caller must hold the turn, and no other checkpoint may be in progress. */
-  #startCheckpoint(mark: JournalMark | undefined, writes: readonly Write[] | 'gradually'): Promise<void> {
+  #startCheckpoint(mark: JournalMark | undefined, writes: readonly Write[]): Promise<void> {
     const owner = { owner: this.#options.owner, journal: mark };
     [this.#older, this.#backlog] = [this.#backlog, this.#older];
-    const applied =
-      writes === 'gradually'
-        ? this.applyGradually(this.#older, owner, () => this.#isWaitingForCheckpoint)
-        : this.apply(writes, this.#older, mark?.from === this.#mark?.from ? undefined : owner);
+    const applied = this.apply(writes, this.#older, mark?.from === this.#mark?.from ? undefined : owner);
     const done = applied.then(() => {
       this.#older.clear();
       this.#mark = mark;
@@ -158,18 +157,13 @@ export class JournaledStore extends LmdbLogStore {
     });
     this.#checkpoint = { roomBytes: this.#roomBytes, mark, done };
     this.#roomBytes = 0;
+    this.#dueAt = drawCheckpointSize();
     return done;
-  }
-
-  async #finishCheckpoint(): Promise<void> {
-    this.#isWaitingForCheckpoint = true;
-    await this.#checkpoint?.done;
-    this.#isWaitingForCheckpoint = false;
   }
 
   async #clearMark(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    await this.#finishCheckpoint();
+    await this.#checkpoint?.done;
     if (this.#mark !== undefined) await this.#startCheckpoint(undefined, []);
   }
 
@@ -188,6 +182,15 @@ export class JournaledStore extends LmdbLogStore {
     if (isComplete) await removeJournal(this.#options.dataDir);
     await super.close();
   }
+}
+
+/**
+ * The replicas of a loglet receive the same entries. With a fixed size, they would all checkpoint during the
+ * same append, and no commit quorum could acknowledge it without delay.
+ */
+function drawCheckpointSize(): typeof CHECKPOINT {
+  const factor = randomInt(50, 151) / 100;
+  return { entries: factor * CHECKPOINT.entries, sectors: factor * CHECKPOINT.sectors };
 }
 
 /** A new copy comes with its descriptor, so a journaled commit never changes which loglets LMDB lists. */

@@ -1,5 +1,4 @@
 import { closeSync, fstatSync, openSync, statfsSync, writeSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Room } from '../../../core/logletState.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import { roomIn } from '../../../system/files.ts';
@@ -21,8 +20,6 @@ import {
 } from './records.ts';
 
 const SWEPT_AT_ONCE = 512;
-/** One step of a gradual checkpoint. */
-const STEP = { entries: 256, bytes: 256 * 1024, pauseMs: 2 };
 const PAGE_BYTES = 4096;
 
 /**
@@ -65,34 +62,6 @@ export class LmdbLogStore extends LmdbView implements LogStore {
       }),
     );
     if (writes.some(({ write }) => write === 'discard')) this.#sweepLater();
-  }
-
-  /**
-   * Commits a backlog in short transactions, so that appends never wait long for the processor or the disk.
-   * Nothing refers to the entries until the last transaction, which moves the tails and the mark.
-   *
-   * One asynchronous transaction would need fewer flushes, but a process that exits during it hangs in LMDB.
-   */
-  protected async applyGradually(
-    backlog: Backlog,
-    owner: OwnerRecord,
-    isUrgent: () => boolean,
-  ): Promise<void> {
-    const entries = backlog.entries();
-    let next = entries.next();
-    const copySome = (): void => {
-      for (let count = 0, bytes = 0; next.done !== true; count += 1, next = entries.next()) {
-        if ((count >= STEP.entries || bytes >= STEP.bytes) && !isUrgent()) return;
-        this.#keep(this.databases.entries.put(next.value.key, next.value.value));
-        bytes += next.value.value.length;
-      }
-      for (const record of backlog.loglets()) this.#put({ write: 'loglet', record });
-      this.#record(KEYS.owner, owner);
-    };
-    do {
-      if (!isUrgent()) await sleep(STEP.pauseMs);
-      await this.#exclusive(() => this.#transaction(copySome));
-    } while (next.done !== true);
   }
 
   async close(): Promise<void> {
