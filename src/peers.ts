@@ -7,6 +7,9 @@ import { HttpLogServer } from './log/http/httpLogServer.ts';
 import type { LogServer } from './log/logServer.ts';
 import { filesNow } from './system/files.ts';
 
+/** Every append asks for each of its peers, so the file is not checked on every call. */
+const CHECK_MS = 10;
+
 interface Peer {
   readonly url: string;
   readonly client: LogServer;
@@ -24,6 +27,7 @@ export class Peers {
   #peers: ReadonlyMap<ServerId, Peer> = new Map();
   #credentials: () => Credentials = () => ({});
   #assess = () => {};
+  #checkedAt = -Infinity;
 
   private constructor(file: string, warn: (message: string) => void) {
     this.#file = file;
@@ -51,7 +55,11 @@ export class Peers {
 
   /** Returns `undefined` if the file does not list the server yet. */
   readonly connect = (serverId: ServerId): LogServer | undefined => {
-    this.#assess();
+    const now = performance.now();
+    if (now - this.#checkedAt >= CHECK_MS) {
+      this.#checkedAt = now;
+      this.#assess();
+    }
     return this.#peers.get(serverId)?.client;
   };
 

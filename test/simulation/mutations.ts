@@ -59,8 +59,8 @@ export const MUTATIONS: readonly Mutation[] = [
     profiles: ['quorums', 'calm'],
     edits: [
       {
-        code: 'if (containsCommitQuorum(this.#quorums, new Set(holders))) return tail;',
-        instead: 'if (holders.length > 0) return tail;',
+        code: 'if (containsCommitQuorum(this.#quorums, holders)) committed = tail;',
+        instead: 'if (holders.size > 0) committed = tail;',
       },
     ],
   },

@@ -123,7 +123,8 @@ export class GroupCommit {
     for (const waiting of batch) {
       try {
         const ran = waiting.run(view);
-        view.apply(ran.writes);
+        // Most batches have a single command, and nothing reads the view after the last one.
+        if (waiting !== batch.at(-1)) view.apply(ran.writes);
         for (const write of ran.writes) writes.push(write);
         settled.push({ waiting, settle: ran.settle });
       } catch (error) {

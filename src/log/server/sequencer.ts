@@ -251,6 +251,7 @@ export class Sequencer implements FeedSource {
     if (this.#stopping.signal.aborted) return;
     this.#held.set(server, below);
     this.#full.delete(server);
+    if (below <= this.#acknowledged) return;
     const acknowledged = this.#committedBelow();
     if (acknowledged <= this.#acknowledged) return;
     this.#acknowledged = acknowledged;
@@ -280,13 +281,14 @@ export class Sequencer implements FeedSource {
 
   /** The largest position below which every entry is on a commit quorum. */
   #committedBelow(): Position {
-    const tails = [...new Set(this.#held.values())].sort((a, b) => (a > b ? -1 : 1));
-    for (const tail of tails) {
-      if (tail <= this.#acknowledged) break;
-      const holders = [...this.#held].filter(([, below]) => below >= tail).map(([server]) => server);
-      if (containsCommitQuorum(this.#quorums, new Set(holders))) return tail;
+    let committed = this.#acknowledged;
+    for (const tail of this.#held.values()) {
+      if (tail <= committed) continue;
+      const holders = new Set<ServerId>();
+      for (const [server, below] of this.#held) if (below >= tail) holders.add(server);
+      if (containsCommitQuorum(this.#quorums, holders)) committed = tail;
     }
-    return this.#acknowledged;
+    return committed;
   }
 
   /**

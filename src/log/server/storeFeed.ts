@@ -39,7 +39,7 @@ interface FeedOptions {
 
 const BACK_OFF = { firstMs: 20, mostMs: 1_000 };
 /**
- * How long to wait for an entry that can carry `knownCommitted` to the store, before sending it in an empty
+ * The shortest wait for an entry that can carry `knownCommitted` to the store, before it is sent in an empty
  * batch. It exceeds a writer's usual pause for garbage collection, because the next append would have to wait
  * for that batch's commit.
  */
@@ -57,6 +57,10 @@ export class StoreFeed {
   #cursor: Position;
   #told: Position;
   #pauses = 0;
+  #sends = 0;
+  /** The value that `#sends` had when the last expired timer started. */
+  #idleAfter: number | undefined;
+  #isTiming = false;
   #wake: () => void = () => {};
 
   constructor(options: FeedOptions) {
@@ -96,14 +100,24 @@ export class StoreFeed {
    * Waits briefly first: a new entry would carry `knownCommitted` for free, whereas an empty batch costs the
    * store a commit.
    */
-  async #flushWhenIdle(): Promise<void> {
-    // A wake-up does not cancel the sleep, because aborting it costs more than letting such a short timer
-    // expire.
-    await Promise.race([this.#woken(), this.#options.clock.sleep(IDLE_FLUSH_MS)]);
-    if (!this.#options.signal.aborted && this.#cursor === this.#source.end()) await this.#send();
+  #flushWhenIdle(): Promise<void> {
+    if (this.#idleAfter === this.#sends) return this.#send();
+    if (!this.#isTiming) void this.#timeIdleness();
+    return this.#woken();
+  }
+
+  /** A send does not restart the timer, because a timer for each append would add to its latency. */
+  async #timeIdleness(): Promise<void> {
+    const sends = this.#sends;
+    this.#isTiming = true;
+    await this.#options.clock.sleep(IDLE_FLUSH_MS);
+    this.#isTiming = false;
+    this.#idleAfter = sends;
+    this.wake();
   }
 
   async #send(): Promise<void> {
+    this.#sends += 1;
     const knownCommitted = this.#source.committed();
     const wanted = this.#cursor < this.#source.end();
     const entries = wanted ? await this.#source.entriesFrom(this.#cursor).catch(() => []) : [];

@@ -1,5 +1,5 @@
 import type { Entry } from '../../core/chain.ts';
-import { crc32c, toJson } from '../../core/codec/common.ts';
+import { crc32c, toDataView, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { logletStateSchema } from '../../core/codec/shapes.ts';
@@ -25,6 +25,7 @@ export const FRAME_TYPE = 'application/vnd.vlog-dr.entries';
 const MAGIC = 0x564c4631;
 const HEADER_BYTES = 20;
 const ENTRY_BYTES = 16;
+const POSITION_LIMIT = 1n << 63n;
 
 export const FRAME_BYTES_LIMIT = HEADER_BYTES + LIMITS.batchEntries * ENTRY_BYTES + LIMITS.batchBytes;
 
@@ -36,12 +37,15 @@ export interface Frame {
 export function encodeFrame({ mark, entries }: Frame): Buffer {
   const sizeBytes = entries.reduce((sum, { payload }) => sum + ENTRY_BYTES + payload.length, HEADER_BYTES);
   const frame = Buffer.allocUnsafe(sizeBytes);
+  const view = toDataView(frame);
   frame.writeUInt32BE(MAGIC, 0);
   frame.writeUInt32BE(entries.length, 4);
   frame.writeBigUInt64BE(mark, 8);
   let at = HEADER_BYTES;
   for (const { position, payload, crc } of entries) {
-    frame.writeBigUInt64BE(position, at);
+    if (position !== BigInt.asUintN(64, position))
+      throw new RangeError(`position ${position} is out of range`);
+    view.setBigUint64(at, position);
     frame.writeUInt32BE(payload.length, at + 8);
     frame.writeUInt32BE(crc, at + 12);
     frame.set(payload, at + ENTRY_BYTES);
@@ -61,9 +65,10 @@ export function decodeFrame(frame: Buffer): Frame {
   if (count > LIMITS.batchEntries)
     throw broken(`it holds ${count} entries; the limit is ${LIMITS.batchEntries}`);
   const entries: Entry[] = [];
+  const view = toDataView(frame);
   let at = HEADER_BYTES;
   for (let number = 0; number < count; number += 1) {
-    const entry = decodeEntry(frame, at);
+    const entry = decodeEntry(frame, view, at);
     const before = entries.at(-1);
     if (before !== undefined && entry.position !== before.position + 1n)
       throw broken(`position ${entry.position} follows ${before.position}`);
@@ -74,7 +79,7 @@ export function decodeFrame(frame: Buffer): Frame {
   return { mark: frame.readBigUInt64BE(8), entries };
 }
 
-function decodeEntry(frame: Buffer, at: number): Entry {
+function decodeEntry(frame: Buffer, view: DataView, at: number): Entry {
   if (at + ENTRY_BYTES > frame.length) throw broken('it ends inside an entry');
   const length = frame.readUInt32BE(at + 8);
   const from = at + ENTRY_BYTES;
@@ -82,8 +87,8 @@ function decodeEntry(frame: Buffer, at: number): Entry {
     throw broken('an entry is longer than the frame');
   const payload = frame.subarray(from, from + length);
   const crc = frame.readUInt32BE(at + 12);
-  const position = frame.readBigUInt64BE(at);
-  if (position >= 1n << 63n) throw broken(`position ${position} is beyond 2^63`);
+  const position = view.getBigUint64(at);
+  if (position >= POSITION_LIMIT) throw broken(`position ${position} is beyond 2^63`);
   if (crc32c(payload) !== crc) throw broken(`entry ${position} fails its checksum`);
   return { position, payload, crc };
 }

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Durability } from '../../../src/core/durability.ts';
 import { type ServerId, serverId } from '../../../src/core/ids.ts';
 import { StoreFullError } from '../../../src/log/server/store.ts';
@@ -161,4 +161,21 @@ test('a damaged entry is refused, listed, left out of reads and healed by repair
   const sound = value(await s1.read({ logletId: id, from: 1n, to: 2n })).entries;
   expect(value(await s2.repair(GENERATION, id, sound))).not.toHaveProperty('corrupt');
   expect(texts(value(await s2.read({ logletId: id, from: 0n, to: 3n })).entries)).toEqual(['a', 'b', 'c']);
+});
+
+test('a store gets one empty batch with the committed position whenever the appends pause', async () => {
+  const { s1, s2, id, clock, stateOn } = await start({ kind: 'all' });
+  const store = vi.spyOn(s2, 'store');
+  let tail = 0n;
+  for (const appends of [1, 2, 3, 4, 20]) {
+    store.mockClear();
+    for (let count = 0; count < appends; count += 1, tail += 1n) {
+      await s1.append(id, payloads('a'));
+      await clock.sleep(3);
+    }
+    await clock.sleep(20);
+    expect((await stateOn(s2)).knownCommitted).toBe(tail);
+    await clock.sleep(100);
+    expect(store.mock.calls.map(([{ entries }]) => entries.length)).toEqual([...Array(appends).fill(1), 0]);
+  }
 });
