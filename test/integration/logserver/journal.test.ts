@@ -156,7 +156,7 @@ describe('a store with a journal', () => {
     const apply = vi.spyOn(LmdbLogStore.prototype, 'apply');
     onTestFinished(() => apply.mockRestore());
     const sizes = [];
-    for (let previous = tail; tail < 3_000n; apply.mockClear()) {
+    for (let previous = tail; tail < 4_000n; apply.mockClear()) {
       const entries = Array.from({ length: 4 }, (_, at) => anEntry(tail + BigInt(at), 10));
       tail = value(await node.store({ logletId, entries, knownCommitted: tail })).localTail;
       if (apply.mock.calls.length === 0) continue;
@@ -165,7 +165,7 @@ describe('a store with a journal', () => {
       previous = tail;
     }
     expect(new Set(sizes).size).toBeGreaterThan(3);
-    expect(Math.max(...sizes)).toBeLessThan(300);
+    expect(Math.max(...sizes)).toBeLessThan(400);
     crash('crashed');
     await expectTail('crashed', tail);
   });

@@ -21,6 +21,8 @@ const HEAD_BYTES = 20;
 const DATA_BYTES = SECTOR_BYTES - HEAD_BYTES;
 export const SECTORS = 16_384;
 export const JOURNAL_BYTES = SECTORS * SECTOR_BYTES;
+/** Linux may cache one write as one folio, and a large folio slows every later flush of a few sectors. */
+const PIECE_BYTES = 64 * 1024;
 
 /** Names the records that a store needs besides its LMDB file: those of journal `id`, from this sector on. */
 export interface JournalMark {
@@ -63,18 +65,20 @@ export class JournalWriter {
 
   /** Writes the whole file, so that a later write allocates nothing and needs to flush no metadata. */
   static async create(dataDir: string): Promise<JournalWriter> {
-    const { O_WRONLY, O_CREAT, O_EXCL, O_DSYNC } = constants;
-    const file = await open(journalPath(dataDir), O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);
+    const path = journalPath(dataDir);
+    const file = await open(path, 'wx', 0o600);
     try {
       const id = randomInt(2 ** 47);
-      await file.writeFile(Buffer.alloc(JOURNAL_BYTES, toSectors(id, 0, Buffer.alloc(0))));
+      const piece = Buffer.alloc(PIECE_BYTES, toSectors(id, 0, Buffer.alloc(0)));
+      for (let at = 0; at < JOURNAL_BYTES; at += PIECE_BYTES) await file.writeFile(piece);
       await file.sync();
       await syncDirectory(dataDir);
-      return new JournalWriter(file, id);
+      return new JournalWriter(await open(path, constants.O_WRONLY | constants.O_DSYNC), id);
     } catch (error) {
-      await file.close();
       await removeJournal(dataDir);
       throw error;
+    } finally {
+      await file.close();
     }
   }
 
