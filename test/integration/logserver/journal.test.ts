@@ -1,4 +1,4 @@
-import { cpSync } from 'node:fs';
+import { cpSync, statSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -168,6 +168,18 @@ describe('a store with a journal', () => {
     expect(Math.max(...sizes)).toBeLessThan(400);
     crash('crashed');
     await expectTail('crashed', tail);
+  });
+
+  test('grows its file in small steps for small appends', async () => {
+    await store(1);
+    const steps = [];
+    while (steps.length < 3) {
+      const before = statSync(path('live', 'data.mdb')).size;
+      await store(1, 60_000);
+      const grown = statSync(path('live', 'data.mdb')).size - before;
+      if (grown > 0) steps.push(grown);
+    }
+    expect(Math.max(...steps)).toBeLessThan(2 * 1024 * 1024);
   });
 
   test('keeps a seal and the entries before it, and continues after a large entry', async () => {

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Entry } from '../../../core/chain.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
@@ -98,8 +99,8 @@ export class JournaledStore extends LmdbLogStore {
     return this.#turn.take(async () => {
       if (this.#failure !== undefined) throw this.#failure;
       const roomBytes = estimateBytes(writes);
-      if (roomBytes > 0) await this.#promiseRoom(roomBytes);
       const isSmall = isJournaled(writes);
+      if (roomBytes > 0) await this.#promiseRoom(roomBytes, isSmall);
       this.#wasUsed ||= isSmall;
       if (isSmall && (await this.#append(writes, roomBytes))) return;
       await this.#checkpoint?.done;
@@ -109,9 +110,9 @@ export class JournaledStore extends LmdbLogStore {
   }
 
   /** Makes room in the LMDB file now, because a checkpoint cannot refuse entries that were acknowledged. */
-  async #promiseRoom(bytes: number): Promise<void> {
+  async #promiseRoom(bytes: number, isSmall: boolean): Promise<void> {
     const promised = this.#roomBytes + (this.#checkpoint?.roomBytes ?? 0);
-    if (promised > 0 && this.tryMakeRoom(promised + bytes)) return;
+    if ((promised > 0 || isSmall) && this.tryMakeRoom(promised + bytes)) return;
     // The estimate for the backlog is generous, so the entries may fit once it has been applied.
     if (promised > 0) await this.#clearMark();
     this.makeRoom(bytes);
@@ -146,7 +147,10 @@ export class JournaledStore extends LmdbLogStore {
   #startCheckpoint(mark: JournalMark | undefined, writes: readonly Write[]): Promise<void> {
     const owner = { owner: this.#options.owner, journal: mark };
     [this.#older, this.#backlog] = [this.#backlog, this.#older];
-    const applied = this.apply(writes, this.#older, mark?.from === this.#mark?.from ? undefined : owner);
+    const apply = (): Promise<void> =>
+      this.apply(writes, this.#older, mark?.from === this.#mark?.from ? undefined : owner);
+    // The append that has started a checkpoint is answered first.
+    const applied = writes.length === 0 ? nextTurn().then(apply) : apply();
     const done = applied.then(() => {
       this.#older.clear();
       this.#mark = mark;

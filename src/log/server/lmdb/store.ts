@@ -220,6 +220,8 @@ export function estimateBytes(writes: readonly Write[]): number {
 /** Kept free inside the file for seals and other small commits. */
 const CONTROL_BYTES = 4 * 1024 * 1024;
 const GROWTH_BYTES = 8 * 1024 * 1024;
+/** The next transaction flushes the new zeros, and the journal's writes wait for the disk meanwhile. */
+const SMALL_GROWTH_BYTES = 128 * 1024;
 const ZEROS = Buffer.alloc(256 * 1024);
 
 /**
@@ -248,11 +250,11 @@ export class Reserve {
    * Makes room for `entryBytes` beyond `usedBytes`. Throws `StoreFullError` if it cannot, and no data is lost
    * in that case.
    */
-  makeRoom(usedBytes: number, entryBytes: number): void {
+  makeRoom(usedBytes: number, entryBytes: number, spareBytes = GROWTH_BYTES): void {
     const needed = usedBytes + entryBytes + CONTROL_BYTES;
     if (this.#knownSize >= needed || this.#size() >= needed) return;
     try {
-      this.#grow(needed + GROWTH_BYTES);
+      this.#grow(needed + (this.#isFull ? GROWTH_BYTES : spareBytes));
       this.#isFull = false;
     } catch (error) {
       // The file may have grown enough before the write failed.
@@ -271,11 +273,11 @@ export class Reserve {
     return roomIn({ free: bavail * bsize, all: blocks * bsize }) && 'little';
   }
 
-  /** Like `makeRoom`, but a failure does not make the store count as full. */
+  /** Like `makeRoom`, but the file grows in small steps, and a failure does not mark the store as full. */
   tryMakeRoom(usedBytes: number, entryBytes: number): boolean {
     const wasFull = this.#isFull;
     try {
-      this.makeRoom(usedBytes, entryBytes);
+      this.makeRoom(usedBytes, entryBytes, SMALL_GROWTH_BYTES);
       return true;
     } catch {
       this.#isFull = wasFull;
