@@ -21,7 +21,10 @@ const HEAD_BYTES = 20;
 const DATA_BYTES = SECTOR_BYTES - HEAD_BYTES;
 export const SECTORS = 16_384;
 export const JOURNAL_BYTES = SECTORS * SECTOR_BYTES;
-/** Linux may cache one write as one folio, and a large folio slows every later flush of a few sectors. */
+/**
+ * A new journal is written in pieces of this size. Linux may cache a large write as a single unit (a folio),
+ * which makes every later flush of a few sectors slower.
+ */
 const PIECE_BYTES = 64 * 1024;
 
 /** Names the records that a store needs besides its LMDB file: those of journal `id`, from this sector on. */

@@ -14,7 +14,7 @@ import { estimateBytes, LmdbLogStore, type Reserve } from './store.ts';
 
 /** For a larger commit, writing the entries twice costs more than LMDB's second flush. */
 const JOURNALED = { payloadBytes: 64 * 1024, writes: 512 };
-/** On average, a checkpoint starts when the backlog reaches either size. A larger one would delay appends. */
+/** The average sizes of the backlog at which a checkpoint starts. Larger checkpoints would delay appends. */
 const CHECKPOINT = { entries: 256, sectors: 1_024 };
 const IDLE_MS = 1_000;
 

@@ -220,7 +220,7 @@ export function estimateBytes(writes: readonly Write[]): number {
 /** Kept free inside the file for seals and other small commits. */
 const CONTROL_BYTES = 4 * 1024 * 1024;
 const GROWTH_BYTES = 8 * 1024 * 1024;
-/** The next transaction flushes the new zeros, and the journal's writes wait for the disk meanwhile. */
+/** The growth for journaled appends. Flushing more zeros at once would block the journal's writes. */
 const SMALL_GROWTH_BYTES = 128 * 1024;
 const ZEROS = Buffer.alloc(256 * 1024);
 
