@@ -76,19 +76,28 @@ export class Semaphore {
 
 /**
  * Yields the results of `work` in the order of the items, with up to `ahead` items in progress. An error is
- * thrown when its item's turn comes, and is ignored if the consumer stops before then.
+ * thrown when its item's turn comes, and is ignored if the consumer stops before then. With `weigh`, no
+ * item is started while those in progress weigh `ahead` or more.
  */
 export async function* mapAhead<T, R>(
   items: Iterable<T> | AsyncIterable<T>,
   ahead: number,
   work: (item: T) => Promise<R>,
+  weigh: (item: T) => number = () => 1,
 ): AsyncGenerator<R, void> {
   const started: Promise<R>[] = [];
+  const weights: number[] = [];
+  let total = 0;
   for await (const item of items) {
-    const result = work(item);
+    const [weight, result] = [weigh(item), work(item)];
     result.catch(() => undefined);
     started.push(result);
-    if (started.length >= ahead) yield await (started.shift() as Promise<R>);
+    weights.push(weight);
+    total += weight;
+    while (total >= ahead && started.length > 0) {
+      total -= weights.shift() as number;
+      yield await (started.shift() as Promise<R>);
+    }
   }
   for (let result = started.shift(); result !== undefined; result = started.shift()) yield await result;
 }

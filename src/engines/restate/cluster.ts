@@ -91,17 +91,21 @@ export interface RecordAccess {
       readonly createdAt: number;
     },
   ): Promise<void>;
-  /** Like `store`, for records that keep their original creation times and keys. */
-  storeArchived(
+  /** Like `store`, for the result of `encodeStoredRecords`, which keeps the creation times and keys. */
+  storeEncoded(
     address: string,
     loglet: LogletWrite,
-    batch: { readonly firstOffset: bigint; readonly records: readonly Omit<ArchivedRecord, 'lsn'>[] },
+    batch: { readonly firstOffset: bigint; readonly encoded: Uint8Array },
   ): Promise<void>;
   /**
    * Stores records as a sequencer does: it declares that all earlier ones are committed, so the log-server
    * accepts a gap. It fails if the log-server's tail is beyond the first record.
    */
-  feed(...write: Parameters<RecordAccess['storeArchived']>): Promise<void>;
+  feed(
+    address: string,
+    loglet: LogletWrite,
+    batch: { readonly firstOffset: bigint; readonly records: readonly Omit<ArchivedRecord, 'lsn'>[] },
+  ): Promise<void>;
   seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void>;
   /** Appends records to a partition's log through its leader, which must be the node at `address`. */
   append(address: string, partitionId: number, records: readonly NewRecord[]): Promise<void>;

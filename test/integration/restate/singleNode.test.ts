@@ -8,6 +8,7 @@ import { PortError } from '../../../src/core/errors.ts';
 import { makeLogletId } from '../../../src/core/restate/loglets.ts';
 import { NODES, PARTITIONS } from '../../../src/core/restate/values.ts';
 import { decodeNodes, decodePartitionTable } from '../../../src/engines/restate/format/decode.ts';
+import { encodeStoredRecords } from '../../../src/engines/restate/format/storedRecords.ts';
 import { LocalNodeControl, METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/local.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import { refillLoglet } from '../../../src/engines/restate/restore/records.ts';
@@ -187,13 +188,16 @@ test('a restore point is restored once the durability mode is set as advised, ev
 test('a new loglet gets every record despite an earlier attempt, lost requests and lost replies', async () => {
   const loglet = { logletId: makeLogletId(99, 0), sequencer: { id: 1, generation: 0 } };
   const all = sampleRecords(0, 1n, 41n).map((one) => ({ ...one, keys: Buffer.of() }));
-  await cluster.records.storeArchived(fabric, loglet, { firstOffset: 1n, records: all.slice(0, 7) });
+  await cluster.records.storeEncoded(fabric, loglet, {
+    firstOffset: 1n,
+    encoded: encodeStoredRecords(all.slice(0, 7)),
+  });
   const [lostRequests, lostReplies] = [new Set([11n, 31n]), new Set([16n, 36n])];
   const lost = new PortError('outcomeUnknown', { subject: 'Store', message: 'no reply' });
   const access = withMethods(cluster.records, {
-    async storeArchived(address, _, batch) {
+    async storeEncoded(address, _, batch) {
       if (lostRequests.delete(batch.firstOffset)) throw lost;
-      await cluster.records.storeArchived(address, loglet, batch);
+      await cluster.records.storeEncoded(address, loglet, batch);
       if (lostReplies.delete(batch.firstOffset)) throw lost;
     },
   });

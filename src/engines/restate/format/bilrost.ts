@@ -39,8 +39,8 @@ export function encodeMessage(fields: readonly Field[]): Uint8Array {
   return Buffer.concat(encodeFields(fields));
 }
 
-/** Returns the pieces of a message, so that nested bytes are copied only once. */
-function encodeFields(fields: readonly Field[]): Uint8Array[] {
+/** Returns the pieces of a message, without copying the bytes of its fields. */
+export function encodeFields(fields: readonly Field[]): Uint8Array[] {
   let previous = 0;
   return fields.flatMap(([tag, value]) => {
     const [wire, ...pieces] = encodeValue(value);

@@ -1,5 +1,5 @@
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
-import { ByteWriter, measureVarint } from './bilrost.ts';
+import { ByteReader, ByteWriter, measureVarint } from './bilrost.ts';
 
 /** The keys of fields whose tag is one above the previous field's. */
 const NEXT = { number: 4, bytes: 5 } as const;
@@ -24,6 +24,13 @@ export function encodeStoredRecords(records: readonly Omit<ArchivedRecord, 'lsn'
     writer.lengthPrefixed(body);
   }
   return writer.written;
+}
+
+/** Returns the encoded records without the first `count` of them. */
+export function skipStoredRecords(encoded: Uint8Array, count: number): Uint8Array {
+  const reader = new ByteReader(encoded);
+  for (let skipped = 0; skipped < count && reader.remaining > 0; skipped += 1) reader.lengthPrefixed();
+  return reader.take(reader.remaining);
 }
 
 function measureField({ length }: Uint8Array): number {

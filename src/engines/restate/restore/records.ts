@@ -6,6 +6,7 @@ import { mapAhead } from '../../../system/concurrency.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RecordAccess } from '../cluster.ts';
+import { encodeStoredRecords } from '../format/storedRecords.ts';
 
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 const BATCH_BYTES = 1024 * 1024;
@@ -17,6 +18,7 @@ export interface Refill {
   readonly records: AsyncIterable<readonly ArchivedRecord[]>;
   /** Batches of records to append after the restored ones, and their creation time in milliseconds. */
   readonly extra: { readonly batches: readonly (readonly NewRecord[])[]; readonly createdAt: number };
+  /** The number of batches in flight. A larger record counts as several batches. */
   readonly batchesAtATime: number;
   readonly advance: (records: number) => void;
 }
@@ -46,13 +48,15 @@ export async function refillLoglet(
     await Promise.all(writes);
   };
   let firstOffset = 1n;
-  const storeNext = async (batch: readonly ArchivedRecord[]): Promise<number> => {
-    const request = { firstOffset, records: batch };
-    firstOffset += BigInt(batch.length);
-    await onEach((address) => access.storeArchived(address, loglet, request));
-    return batch.length;
+  const storeNext = async ({ count, encoded }: EncodedBatch): Promise<number> => {
+    const request = { firstOffset, encoded };
+    firstOffset += BigInt(count);
+    await onEach((address) => access.storeEncoded(address, loglet, request));
+    return count;
   };
-  for await (const count of mapAhead(listBatches(records), batchesAtATime, storeNext)) advance(count);
+  const weigh = ({ encoded }: EncodedBatch): number => Math.max(1, Math.round(encoded.length / BATCH_BYTES));
+  for await (const count of mapAhead(encodeBatches(records), batchesAtATime, storeNext, weigh))
+    advance(count);
   for (const batch of extra.batches) {
     const { createdAt } = extra;
     await onEach((address) => access.store(address, loglet, { firstOffset, records: batch, createdAt }));
@@ -61,8 +65,15 @@ export async function refillLoglet(
   await onEach((address) => access.seal(address, loglet, firstOffset));
 }
 
-async function* listBatches(records: Refill['records']): AsyncIterable<readonly ArchivedRecord[]> {
-  for await (const read of records) yield* splitBySize(read);
+interface EncodedBatch {
+  readonly count: number;
+  readonly encoded: Uint8Array;
+}
+
+/** A batch is encoded once for all nodes, and its records can be collected before the nodes reply. */
+async function* encodeBatches(records: Refill['records']): AsyncIterable<EncodedBatch> {
+  for await (const read of records)
+    for (const batch of splitBySize(read)) yield { count: batch.length, encoded: encodeStoredRecords(batch) };
 }
 
 export function* splitBySize(records: readonly ArchivedRecord[]): Iterable<readonly ArchivedRecord[]> {

@@ -1,6 +1,7 @@
 import { isPortError, PortError } from '../../../core/errors.ts';
 import { logletNamed } from '../../../core/restate/loglets.ts';
 import { CHAINS, type Chains, type Loglet, toServerId } from '../../../core/restate/values.ts';
+import { encodeStoredRecords } from '../../../engines/restate/format/storedRecords.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { retry } from '../../../system/retry.ts';
@@ -80,7 +81,11 @@ export async function storeArchived(input: SavedInput): Promise<void> {
         for await (const all of history.read(Number(logId), archived))
           for (let at = 0; at < all.length; at += BATCH) yield all.slice(at, at + BATCH);
       },
-      store: (...write) => deps.cluster.records.storeArchived(...write),
+      store: (address, loglet, { firstOffset, records }) =>
+        deps.cluster.records.storeEncoded(address, loglet, {
+          firstOffset,
+          encoded: encodeStoredRecords(records),
+        }),
     });
   }
 }

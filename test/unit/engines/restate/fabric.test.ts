@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   Client,
   credentials,
@@ -14,9 +15,9 @@ import { NotOffered } from '../../../../src/core/errors.ts';
 import { RestateClient } from '../../../../src/engines/restate/client/client.ts';
 import {
   FabricConnection,
-  FRAME,
   OversizedReply,
 } from '../../../../src/engines/restate/client/fabric/connection.ts';
+import { FRAME } from '../../../../src/engines/restate/client/fabric/frames.ts';
 
 interface Frame {
   hello?: object;
@@ -97,6 +98,28 @@ describe.each(['a channel', 'a direct connection'])('over %s', (kind) => {
   ])('classifies a failed write when the node %s', async (_, replyStatus, failure) => {
     const connection = await replying(() => ({ status: replyStatus }));
     await expect(connection.call(CALL)).rejects.toMatchObject({ failure });
+  });
+
+  test('sends the pieces of a payload as one, whatever their sizes', async () => {
+    const connection = await replying(({ payload = Buffer.of() }) => ({ payload }));
+    for (const size of [0, 63, 64, 8_191, 8_192, 1_048_576]) {
+      const payload = [Buffer.alloc(size, 'first'), Buffer.of(), Buffer.alloc(size, 'second')];
+      expect(Buffer.concat(payload).equals(await connection.call({ ...CALL, payload }))).toBe(true);
+    }
+  });
+
+  test('lets a pipelined call wait while earlier ones are answered, but not while only later ones are', async () => {
+    let queue = Promise.resolve();
+    const connection = await replying(({ id }, stream) => {
+      const reply = { datagram: { reply: { id, payload: Buffer.of() } } };
+      if (id > 1) queue = queue.then(() => sleep(100)).then(() => void stream.write(reply));
+    });
+    const [dropped, ...answered] = Array.from({ length: 21 }, () =>
+      connection.call({ ...CALL, isPipelined: true, timeoutMs: 1_500 }),
+    );
+    const all = Promise.all(answered);
+    await expect(Promise.race([dropped, all])).rejects.toMatchObject({ failure: 'outcomeUnknown' });
+    expect(await all).toHaveLength(20);
   });
 
   test('fails the calls in flight when the node closes the connection', async () => {

@@ -1,8 +1,8 @@
 import type { Client } from '@grpc/grpc-js';
-import { fromJSON, type MessageTypeDefinition } from '@grpc/proto-loader';
 import { NotOffered, PortError } from '../../../../core/errors.ts';
 import { translate } from '../client.ts';
 import type { Endpoint } from '../dialer.ts';
+import { encodeCall, FRAME, type IncomingFrame, peekReplyId } from './frames.ts';
 import { type MessageStream, openChannelStream, openDirectStream, type StreamListener } from './streams.ts';
 
 /** Restate 1.6 to 1.8 speak this version. The messages of other versions are encoded differently. */
@@ -16,73 +16,19 @@ const FORWARD = 2;
 /** The signal that a node sends on every connection when it shuts down gracefully. */
 const SHUTDOWN = 1;
 
-const field = (id: number, type: string): { id: number; type: string } => ({ id, type });
-
-/** The frames of a connection, limited to the fields that a client needs. */
-export const FRAME = fromJSON(
-  {
-    nested: {
-      Frame: {
-        fields: {
-          header: field(1, 'Empty'),
-          control: field(2, 'Control'),
-          hello: field(3, 'Hello'),
-          welcome: field(4, 'Welcome'),
-          datagram: field(5, 'Datagram'),
-        },
-      },
-      Empty: { fields: {} },
-      Node: { fields: { id: field(1, 'uint32'), generation: field(2, 'uint32') } },
-      Hello: {
-        fields: {
-          lowest: field(1, 'uint32'),
-          highest: field(2, 'uint32'),
-          cluster: field(3, 'string'),
-          node: field(4, 'Node'),
-          direction: field(5, 'uint32'),
-        },
-      },
-      Control: { fields: { signal: field(1, 'uint32') } },
-      Welcome: { fields: { version: field(2, 'uint32'), node: field(3, 'Node') } },
-      Datagram: { fields: { call: field(1, 'Call'), reply: field(2, 'Reply') } },
-      Call: {
-        // A sort code of zero differs from none, so the field is in a group that tracks its presence.
-        oneofs: { routing: { oneof: ['sortCode'] } },
-        fields: {
-          id: field(1, 'uint32'),
-          service: field(2, 'uint32'),
-          type: field(3, 'string'),
-          sortCode: field(4, 'uint64'),
-          payload: field(100, 'bytes'),
-        },
-      },
-      Reply: {
-        oneofs: { body: { oneof: ['status', 'payload'] } },
-        fields: { id: field(1, 'uint32'), status: field(98, 'uint32'), payload: field(99, 'bytes') },
-      },
-    },
-  },
-  { keepCase: true, longs: String },
-).Frame as unknown as MessageTypeDefinition<object, IncomingFrame>;
-
-interface IncomingFrame {
-  readonly control?: { readonly signal?: number };
-  readonly welcome?: { readonly version?: number; readonly node?: { readonly id?: number } };
-  readonly datagram?: {
-    readonly reply?: { readonly id: number; readonly status?: number; readonly payload?: Uint8Array };
-  };
-}
-
 export interface FabricCall {
   readonly service: number;
   readonly type: string;
   /** Selects the loglet or the partition that handles the call. */
   readonly sortCode: bigint;
-  readonly payload: Uint8Array;
+  /** A large payload is given in pieces, which are sent without being joined. */
+  readonly payload: Uint8Array | readonly Uint8Array[];
   /** The call writes, so its outcome is unknown if no reply arrives. */
   readonly changes: boolean;
   /** Replaces the timeout of the connection. */
   readonly timeoutMs?: number | undefined;
+  /** The call may wait behind large earlier ones, so each reply to one of those restarts its timeout. */
+  readonly isPipelined?: boolean;
   /** A larger reply is discarded, and the call throws `OversizedReply`. */
   readonly maxReplyBytes?: number | undefined;
 }
@@ -128,6 +74,8 @@ export class FabricConnection {
   readonly #stream: MessageStream;
   readonly #target: Target;
   readonly #pending = new Map<number, PendingCall>();
+  /** The timers of the pending calls that are pipelined. */
+  readonly #pipeline = new Map<number, NodeJS.Timeout>();
   #lastId = HANDSHAKE;
   #failure: Error | undefined;
 
@@ -161,8 +109,8 @@ export class FabricConnection {
   async call(request: FabricCall): Promise<Uint8Array> {
     const { service, type, sortCode, payload, changes } = request;
     this.#lastId += 1;
-    const call = { id: this.#lastId, service, type, sortCode: sortCode.toString(), payload };
-    const { datagram } = await this.#exchange(call.id, { datagram: { call } }, request);
+    const frame = encodeCall({ id: this.#lastId, service, type, sortCode }, [payload].flat());
+    const { datagram } = await this.#exchange(this.#lastId, frame, request);
     const { status, payload: reply = new Uint8Array() } = datagram?.reply ?? {};
     if (status === undefined) return reply;
     const subject = `restate ${type} at ${this.#target.address}`;
@@ -198,7 +146,9 @@ export class FabricConnection {
       if (this.#pending.size === 0) this.close();
     }
     const id = frame.welcome === undefined ? frame.datagram?.reply?.id : HANDSHAKE;
-    if (id !== undefined) this.#pending.get(id)?.settle(frame);
+    if (id === undefined) return;
+    this.#pending.get(id)?.settle(frame);
+    for (const [waiting, timer] of this.#pipeline) if (waiting > id) timer.refresh();
   }
 
   async #shakeHands(): Promise<void> {
@@ -217,11 +167,10 @@ export class FabricConnection {
           `vlog-dr speaks version ${PROTOCOL_VERSION} of this protocol (Restate 1.6 to 1.8), ` +
           `and the node does not (${detail})`,
       });
-    const { welcome } = await this.#exchange(
-      HANDSHAKE,
-      { hello },
-      { type: 'handshake', changes: false },
-    ).catch((error: Error) => {
+    const { welcome } = await this.#exchange(HANDSHAKE, [FRAME.serialize({ header: {}, hello })], {
+      type: 'handshake',
+      changes: false,
+    }).catch((error: Error) => {
       throw /protocol version/i.test(error.message) ? unsupported(error.message) : error;
     });
     if (welcome?.version !== PROTOCOL_VERSION) throw unsupported(`it chose version ${welcome?.version ?? 0}`);
@@ -229,8 +178,8 @@ export class FabricConnection {
 
   #exchange(
     id: number,
-    frame: object,
-    call: Pick<FabricCall, 'type' | 'changes' | 'timeoutMs' | 'maxReplyBytes'>,
+    frame: readonly Uint8Array[],
+    call: Pick<FabricCall, 'type' | 'changes' | 'timeoutMs' | 'isPipelined' | 'maxReplyBytes'>,
   ): Promise<IncomingFrame> {
     const { type, changes, timeoutMs = this.#target.timeoutMs, maxReplyBytes = Infinity } = call;
     const { address } = this.#target;
@@ -240,12 +189,14 @@ export class FabricConnection {
       const settle = (outcome: IncomingFrame | Error): void => {
         clearTimeout(timer);
         this.#pending.delete(id);
+        this.#pipeline.delete(id);
         if (outcome instanceof Error) reject(toPortError(outcome, { subject, changes }));
         else resolve(outcome);
       };
       if (this.#failure !== undefined) return settle(this.#failure);
       this.#pending.set(id, { settle, maxReplyBytes });
-      this.#stream.send(FRAME.serialize({ header: {}, ...frame }));
+      if (call.isPipelined) this.#pipeline.set(id, timer);
+      this.#stream.send(frame);
     });
   }
 
@@ -262,26 +213,4 @@ function toPortError(error: Error, call: { readonly subject: string; readonly ch
     subject: `restate ${call.subject}`,
     message: error.message,
   });
-}
-
-/** The Protobuf keys of the fields that precede a reply's payload: the field's number and its wire type. */
-const KEY = { header: (1 << 3) | 2, datagram: (5 << 3) | 2, reply: (2 << 3) | 2, id: 1 << 3 } as const;
-
-/** Reads the id of a reply from the start of its frame. Returns `undefined` for any other frame. */
-function peekReplyId(start: Buffer): number | undefined {
-  let at = 0;
-  /** Reads the varint after a key, which is the value of a number and the length of a message. */
-  const readField = (key: number): number | undefined => {
-    if (start[at] !== key) return undefined;
-    at += 1;
-    for (let value = 0, weight = 1; at < start.length; weight *= 128) {
-      const byte = start.readUInt8(at++);
-      value += (byte & 127) * weight;
-      if (byte < 128) return value;
-    }
-    return undefined;
-  };
-  const headerBytes = readField(KEY.header) ?? 0;
-  at += headerBytes;
-  return readField(KEY.datagram) && readField(KEY.reply) ? readField(KEY.id) : undefined;
 }

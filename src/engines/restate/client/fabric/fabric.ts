@@ -6,10 +6,10 @@ import { collectBuffersPromptly } from '../../../../system/garbage.ts';
 import { systemClock } from '../../../../system/machine.ts';
 import { retry } from '../../../../system/retry.ts';
 import type { LogletWrite, RecordAccess, RecordBatch } from '../../cluster.ts';
-import { encodeMessage, type Field, lengthPrefixed, Message } from '../../format/bilrost.ts';
+import { encodeFields, encodeMessage, type Field, lengthPrefixed, Message } from '../../format/bilrost.ts';
 import { readFlexbuffer } from '../../format/flexbufferReader.ts';
 import { encodeFlexbuffers, recordIn } from '../../format/flexbuffers.ts';
-import { encodeStoredRecords } from '../../format/storedRecords.ts';
+import { encodeStoredRecords, skipStoredRecords } from '../../format/storedRecords.ts';
 import type { RestateClient } from '../client.ts';
 import { type FabricCall, FabricConnection, OversizedReply } from './connection.ts';
 
@@ -39,8 +39,8 @@ const TRIES = 5;
 const RETRY_MS = 100;
 
 /**
- * Reads and writes the records of a cluster through its fabric. Reads have their own connection to each node,
- * so that a large reply delays no other call.
+ * Reads and writes the records of a cluster through its fabric. Reads and pipelined stores share a separate
+ * connection to each node, so that a large message delays no other call.
  */
 export class Fabric implements RecordAccess {
   readonly #client: RestateClient;
@@ -106,23 +106,26 @@ export class Fabric implements RecordAccess {
       keys: encodeKey(record),
       body: record.body,
     }));
-    await this.storeArchived(address, loglet, { firstOffset, records: stamped });
+    await this.storeEncoded(address, loglet, { firstOffset, encoded: encodeStoredRecords(stamped) });
   }
 
-  async storeArchived(...[address, loglet, batch]: Parameters<RecordAccess['storeArchived']>): Promise<void> {
+  async storeEncoded(...[address, loglet, batch]: Parameters<RecordAccess['storeEncoded']>): Promise<void> {
     // No record is declared committed, so the log-server accepts no gap, and its tail shows what it holds.
-    const call = toStoreCall(loglet, batch, 1n);
+    const call = { ...toStoreCall(loglet, batch, 1n), isPipelined: true };
     const reply = await this.#call(address, call);
     const tail = decoded(address, () => reply.message(1).number(1));
     // Only the sequencer may write below the tail.
     const overlaps = readStatus(address, reply) === 'of another sequencer' && tail > batch.firstOffset;
     if (!overlaps) return assertStatus(address, call, reply, ['ok']);
-    const records = batch.records.slice(Number(tail - batch.firstOffset));
-    if (records.length > 0) await this.storeArchived(address, loglet, { firstOffset: tail, records });
+    const encoded = skipStoredRecords(batch.encoded, Number(tail - batch.firstOffset));
+    if (encoded.length > 0) await this.storeEncoded(address, loglet, { firstOffset: tail, encoded });
   }
 
-  async feed(...[address, loglet, batch]: Parameters<RecordAccess['feed']>): Promise<void> {
-    await this.#callLogServer(address, toStoreCall(loglet, batch, batch.firstOffset), ['ok']);
+  async feed(
+    ...[address, loglet, { firstOffset, records }]: Parameters<RecordAccess['feed']>
+  ): Promise<void> {
+    const call = toStoreCall(loglet, { firstOffset, encoded: encodeStoredRecords(records) }, firstOffset);
+    await this.#callLogServer(address, call, ['ok']);
   }
 
   async seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void> {
@@ -197,7 +200,7 @@ export class Fabric implements RecordAccess {
   }
 
   async #call(address: string, call: FabricCall): Promise<Message> {
-    const connection = await this.#connect(address, call.type === READ);
+    const connection = await this.#connect(address, call.type === READ || call.isPipelined);
     const reply = await retry(
       systemClock,
       { attempts: TRIES, everyMs: RETRY_MS },
@@ -209,20 +212,20 @@ export class Fabric implements RecordAccess {
   }
 
   /** Replaces a connection that has failed, because a recovery restarts nodes. */
-  #connect(address: string, isForReads = false): Promise<FabricConnection> {
-    const key = `${address} ${isForReads}`;
-    const reopen = (): Promise<FabricConnection> => this.#open(address, isForReads);
+  #connect(address: string, isForBulk = false): Promise<FabricConnection> {
+    const key = `${address} ${isForBulk}`;
+    const reopen = (): Promise<FabricConnection> => this.#open(address, isForBulk);
     const connection =
       this.#connections.get(key)?.then((known) => (known.isOpen ? known : reopen()), reopen) ?? reopen();
     this.#connections.set(key, connection);
     return connection;
   }
 
-  async #open(address: string, isForReads: boolean): Promise<FabricConnection> {
+  async #open(address: string, isForBulk: boolean): Promise<FabricConnection> {
     const { cluster_name: clusterName } = await this.#client.ask<{ cluster_name: string }>(address, {
       method: 'node_ctl_svc.NodeCtlSvc/GetIdent',
     });
-    const endpoint = isForReads ? await this.#client.directEndpoint(address) : undefined;
+    const endpoint = isForBulk ? await this.#client.directEndpoint(address) : undefined;
     return await FabricConnection.open(endpoint ?? (await this.#client.channel(address)), {
       address,
       clusterName,
@@ -271,14 +274,14 @@ function requestHeader(logletId: bigint, committedTail: bigint): Uint8Array {
 
 function toStoreCall(
   loglet: LogletWrite,
-  { firstOffset, records }: Parameters<RecordAccess['feed']>[2],
+  { firstOffset, encoded }: Parameters<RecordAccess['storeEncoded']>[2],
   committedTail: bigint,
 ): FabricCall {
-  const payload = encodeMessage([
+  const payload = encodeFields([
     [1, requestHeader(loglet.logletId, committedTail)],
     [4, firstOffset],
     [5, encodeSequencer(loglet)],
-    [7, { message: [[0, encodeStoredRecords(records)]] }],
+    [7, { message: [[0, encoded]] }],
   ]);
   return { service: SERVICE.logServerData, type: 'Store', sortCode: loglet.logletId, payload, changes: true };
 }

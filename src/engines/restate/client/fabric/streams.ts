@@ -3,13 +3,15 @@ import { connect as connectSocket } from 'node:net';
 import { unescape as decodePercents } from 'node:querystring';
 import { type Client, status } from '@grpc/grpc-js';
 import { socketPath } from '../../../../config/restateAddresses.ts';
+import { sumBy } from '../../../../core/compare.ts';
 import type { Endpoint } from '../dialer.ts';
 import { UncompressedReplies } from '../uncompressedReplies.ts';
 import { type MessageListener, MessageReader, PREFIX_BYTES } from './messageReader.ts';
 
 /** The bidirectional gRPC stream that carries a fabric connection. */
 export interface MessageStream {
-  send(message: Buffer): void;
+  /** Sends the pieces as one message. */
+  send(pieces: readonly Uint8Array[]): void;
   close(): void;
 }
 
@@ -24,6 +26,8 @@ const CLOSED = 'the node closed the connection';
 const WINDOW_BYTES = 64 * 1024 * 1024;
 /** With HTTP/2's default, every 16 KiB would cost a callback. */
 const FRAME_BYTES = 1024 * 1024;
+/** Node counts unsent requests towards this limit, and rejects headers beyond it. Callers limit the requests. */
+const SESSION_MB = 1024;
 const HTTP_STATUSES: Readonly<Record<string, status>> = {
   401: status.UNAUTHENTICATED,
   403: status.PERMISSION_DENIED,
@@ -45,13 +49,13 @@ export function openChannelStream(client: Client, listener: StreamListener): Mes
   stream.on('error', (error) => listener.fail(error));
   stream.on('end', () => listener.fail(new Error(CLOSED)));
   return {
-    send: (message) => void stream.write(message),
+    send: (pieces) => void stream.write(Buffer.concat(pieces)),
     close: () => stream.end().cancel(),
   };
 }
 
 /**
- * Opens the stream on an HTTP/2 connection of its own. This is for large replies: grpc-js holds each message
+ * Opens the stream on an HTTP/2 connection of its own. This is for large messages: grpc-js holds each one
  * twice, retains one copy until the next message, and cannot discard a message before all of it has arrived.
  */
 export function openDirectStream(endpoint: Endpoint, listener: StreamListener): MessageStream {
@@ -84,10 +88,15 @@ export function openDirectStream(endpoint: Endpoint, listener: StreamListener): 
     }
   });
   return {
-    send(message) {
+    send(pieces) {
       const prefix = Buffer.alloc(PREFIX_BYTES);
-      prefix.writeUInt32BE(message.length, 1);
-      stream.write(Buffer.concat([prefix, message]));
+      prefix.writeUInt32BE(
+        sumBy(pieces, ({ length }) => length),
+        1,
+      );
+      stream.cork();
+      for (const piece of [prefix, ...pieces]) stream.write(piece);
+      stream.uncork();
     },
     close: () => session.destroy(),
   };
@@ -98,6 +107,7 @@ function openSession({ dialled, tls }: Endpoint): ClientHttp2Session {
   const session = connect(path === undefined ? dialled : 'http://localhost', {
     ...tls,
     ...(path !== undefined && { createConnection: () => connectSocket(path) }),
+    maxSessionMemory: SESSION_MB,
     settings: { initialWindowSize: WINDOW_BYTES, maxFrameSize: FRAME_BYTES },
   });
   return session.once('connect', () => session.destroyed || session.setLocalWindowSize(WINDOW_BYTES));

@@ -80,14 +80,16 @@ export function layOut({ plan, old }: Loading, members: Members): Layout {
   return { old, placement, addresses: members.map(({ dialled }) => dialled) };
 }
 
-const BATCHES_AT_A_TIME = 4;
+/** A log-server acknowledges several batches at once, and would be idle until the next ones arrive. */
+const BATCHES_AT_A_TIME = 16;
+const MOST_LOGS_AT_A_TIME = 4;
 
 /**
  * Logs that are stored together share the log-server's RocksDB files, and each small read of the replay must
  * search every file that holds its log. Storing at most a quarter of the logs together keeps those files few.
  */
 function countLogsAtATime(logs: number): number {
-  return Math.max(1, Math.min(BATCHES_AT_A_TIME, Math.floor(logs / 4)));
+  return Math.max(1, Math.min(MOST_LOGS_AT_A_TIME, Math.floor(logs / 4)));
 }
 
 /**
