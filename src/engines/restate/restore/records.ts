@@ -1,14 +1,12 @@
-import { isPortError } from '../../../core/errors.ts';
 import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import type { NewRecord } from '../../../core/restate/records.ts';
 import type { Loglet } from '../../../core/restate/values.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { retry } from '../../../system/retry.ts';
 import type { RecordAccess } from '../cluster.ts';
 import { encodeStoredRecords } from '../format/storedRecords.ts';
+import { StorePipeline } from './storePipeline.ts';
 
-const RETRYING = { forMs: 60_000, everyMs: 250 };
 const BATCH_BYTES = 1024 * 1024;
 
 export interface Refill {
@@ -28,46 +26,33 @@ export async function refillLoglet(
   { access, clock }: { readonly access: RecordAccess; readonly clock: Clock },
   { loglet, holders, records, extra, batchesAtATime, advance }: Refill,
 ): Promise<void> {
-  const open = new Set(holders);
-  const onEach = async (write: (address: string) => Promise<void>): Promise<void> => {
-    const writes = [...open].map(async (address) => {
-      try {
-        await retry(
-          clock,
-          RETRYING,
-          () => write(address),
-          (error) => isPortError(error) && error.isTransient,
-        );
-      } catch (error) {
-        // A conflict means that an interrupted run has already sealed the loglet on this node. A run seals
-        // only after storing everything.
-        if (!isPortError(error, 'conflict')) throw error;
-        open.delete(address);
-      }
-    });
-    await Promise.all(writes);
-  };
+  const pipeline = new StorePipeline(clock, holders);
   let firstOffset = 1n;
   const storeNext = async ({ count, encoded }: EncodedBatch): Promise<number> => {
     const request = { firstOffset, encoded };
     firstOffset += BigInt(count);
-    await onEach((address) => access.storeEncoded(address, loglet, request));
+    await pipeline.send((address) => access.storeEncoded(address, loglet, request));
     return count;
   };
-  const weigh = ({ encoded }: EncodedBatch): number => Math.max(1, Math.round(encoded.length / BATCH_BYTES));
-  for await (const count of mapAhead(encodeBatches(records), batchesAtATime, storeNext, weigh))
-    advance(count);
+  const batches = pipeline.pace(encodeBatches(records));
+  for await (const count of mapAhead(batches, batchesAtATime, storeNext, weigh)) advance(count);
   for (const batch of extra.batches) {
     const { createdAt } = extra;
-    await onEach((address) => access.store(address, loglet, { firstOffset, records: batch, createdAt }));
+    await pipeline.send((address) =>
+      access.store(address, loglet, { firstOffset, records: batch, createdAt }),
+    );
     firstOffset += BigInt(batch.length);
   }
-  await onEach((address) => access.seal(address, loglet, firstOffset));
+  await pipeline.send((address) => access.seal(address, loglet, firstOffset));
 }
 
 interface EncodedBatch {
   readonly count: number;
   readonly encoded: Uint8Array;
+}
+
+function weigh({ encoded }: EncodedBatch): number {
+  return Math.max(1, Math.round(encoded.length / BATCH_BYTES));
 }
 
 /** A batch is encoded once for all nodes, and its records can be collected before the nodes reply. */
