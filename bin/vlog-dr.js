@@ -23,6 +23,8 @@ const argv = process.argv.slice(2);
 const bundle = load(fileURLToPath(new URL('../dist/bundle/main.cjs', import.meta.url)), argv[0]);
 // A large plan keeps much data alive, and by default V8 lets garbage grow to several times that size before it collects.
 if (argv[0] === 'rebuild-metastore') setFlagsFromString('--heap-growing-percent=25');
+// With a pool of 8 KiB, a server would allocate native memory several times for each batch of appends.
+if (argv[0] === 'serve') Buffer.poolSize = 64 * 1024;
 await bundle.runAsProcess(argv);
 
 /**

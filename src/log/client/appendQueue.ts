@@ -91,8 +91,8 @@ export class AppendQueue {
 
 /** The outcomes are ordered: first those in the log, then the unknown ones, then those not in the log. */
 function toResult(placed: readonly Placed[]): AppendResult {
-  const positions = placed.flatMap((one) => (one.placed === 'acknowledged' ? [one.position] : []));
-  const unknown = placed.flatMap((one) => (one.placed === 'unknown' ? [one] : []));
+  const positions = placed.filter((one) => one.placed === 'acknowledged').map(({ position }) => position);
+  const unknown = placed.filter((one) => one.placed === 'unknown');
   const first = unknown[0];
   if (first !== undefined)
     return {

@@ -157,8 +157,8 @@ export class LogServerNode extends MachineServer implements LogServer {
     return states(this.#store, logletIds);
   }
 
-  store({ stripe, ...request }: Commands['store']): Promise<Replies['store']> {
-    if (stripe !== undefined) return this.#merger.store(stripe, request);
+  store(request: Commands['store']): Promise<Replies['store']> {
+    if (request.stripe !== undefined) return this.#merger.store(request.stripe, request);
     return this.run('store', request);
   }
 

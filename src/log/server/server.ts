@@ -62,7 +62,13 @@ function metric(registry: Registry, name: string, help: string) {
 /** Counts the server's requests, and returns the function that counts a call on a stream. */
 function countRequests(registry: Registry, server: FastifyInstance): CallObserver {
   const described = metric(registry, 'requests_total', 'Answered requests. Status 409 is a refusal.');
-  const requests = new Counter({ ...described, labelNames: ['route', 'status'] });
+  // A counter validates and hashes its labels on every call, so successful calls are added when it is read.
+  const successes = new Map<string, number>();
+  const collect = (): void => {
+    for (const [route, count] of successes) requests.inc({ route, status: 200 }, count);
+    successes.clear();
+  };
+  const requests: Counter = new Counter({ ...described, labelNames: ['route', 'status'], collect });
   server.addHook('onResponse', async (request, reply) => {
     requests.inc({ route: request.routeOptions.url ?? 'unknown', status: reply.statusCode });
   });
@@ -70,7 +76,8 @@ function countRequests(registry: Registry, server: FastifyInstance): CallObserve
     metric(registry, 'streamed_requests_total', 'Answered requests that arrived on a call stream.'),
   );
   return (route, status) => {
-    requests.inc({ route, status });
+    if (status === 200) successes.set(route, (successes.get(route) ?? 0) + 1);
+    else requests.inc({ route, status });
     streamed.inc();
   };
 }

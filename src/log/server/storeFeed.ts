@@ -1,5 +1,4 @@
 import type { Entry } from '../../core/chain.ts';
-import { omitUndefined } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import type { Clock } from '../../system/ports.ts';
@@ -125,7 +124,12 @@ export class StoreFeed {
     if (server === undefined || (wanted && entries.length === 0)) return this.#pause();
     try {
       const { logletId, sharedStripe: stripe } = this.#source;
-      const answer = await server.store({ logletId, entries, knownCommitted, ...omitUndefined({ stripe }) });
+      const answer = await server.store({
+        logletId,
+        entries,
+        knownCommitted,
+        ...(stripe !== undefined && { stripe }),
+      });
       if (!this.#options.signal.aborted) await this.#take(answer, entries, knownCommitted);
     } catch (error) {
       if (!isPortError(error)) throw error;

@@ -142,6 +142,16 @@ describe('the calls on a stream', () => {
     expect(cluster.failures).toEqual([]);
   });
 
+  test('store no entry whose checksum is wrong, even in an intact frame', async () => {
+    const client = await start();
+    const { ask } = await openRaw();
+    const [good, bad] = entries(0n, 2n);
+    const frame = encodeFrame({ mark: 0n, entries: [good, { ...bad, crc: good.crc }] });
+    const reply = await ask(`/v1/loglets/${logletId}/store`, frame);
+    expect([reply.field, String(reply.body)]).toEqual([400, expect.stringContaining('fails its checksum')]);
+    expect(value(only(await client.states([logletId]))).localTail).toBe(0n);
+  });
+
   test('are all answered if a client sends more than the server runs at once', async () => {
     await start();
     const { socket, replies } = await openRaw();

@@ -119,7 +119,9 @@ export const ENTRY_CALLS = {
     const logletId = logletIn(params);
     const { mark, entries } = parseFrame(body);
     const stripe = parse(stripeQuerySchema, 'query', query);
-    return toCallReply(await node.store({ logletId, entries, knownCommitted: mark, ...stripe }));
+    return toCallReply(
+      await node.store({ logletId, entries, knownCommitted: mark, isVerified: true, ...stripe }),
+    );
   },
   async append(node: LogServerNode, { params, query, body }: EntryRequest): Promise<CallReply> {
     const logletId = logletIn(params);

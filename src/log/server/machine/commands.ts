@@ -23,7 +23,10 @@ export type Commands = { [Call in Called | 'close' | 'trim' | 'drop']: Frozen<Js
     readonly logletId: LogletId;
     readonly entries: readonly Entry[];
   };
-  store: Parameters<LogServer['store']>[0];
+  store: Parameters<LogServer['store']>[0] & {
+    /** This process has just verified the checksum of every entry. */
+    readonly isVerified?: boolean;
+  };
   /** Records that a read found an entry that failed its checksum. */
   noteCorrupt: { readonly logletId: LogletId; readonly position: Position };
 };
