@@ -1,11 +1,11 @@
-import { execFile, type SpawnOptions, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { access, constants, open, readFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
-import { succeeds } from './durableFile.ts';
+import { fileFailure, isFileError, succeeds } from './durableFile.ts';
 import { errorCode, replaceFile } from './files.ts';
 import type { Clock } from './ports.ts';
 import { pollUntil } from './retry.ts';
@@ -24,7 +24,7 @@ export type ProcessIdentity = Readonly<z.infer<typeof processIdentitySchema>>;
 
 const run = promisify(execFile);
 
-/** `undefined` when no process has that pid. */
+/** Returns `undefined` if no process has that pid. Throws `PortError` if /proc cannot be read. */
 export async function identifyProcess(pid: number): Promise<ProcessIdentity | undefined> {
   const startedAt = process.platform === 'linux' ? await startFromProc(pid) : await ps(pid, 'lstart');
   return startedAt === undefined ? undefined : { pid, startedAt, host: hostname() };
@@ -76,8 +76,10 @@ async function startFromProc(pid: number): Promise<string | undefined> {
     // remains.
     const hasEnded = state === 'Z' && threads <= 1;
     return hasEnded || ticks === undefined ? undefined : `${bootId.trim()}:${ticks}`;
-  } catch {
-    return undefined;
+  } catch (error) {
+    // With the mount option `hidepid`, access is denied once the pid belongs to another user.
+    if (isFileError(error, 'ENOENT', 'ESRCH', 'EACCES', 'EPERM')) return undefined;
+    throw fileFailure(`process ${pid}`, error);
   }
 }
 
@@ -113,18 +115,32 @@ export async function startInBackground(
   try {
     const child = spawn(program, args, { ...options, detached: true, stdio: ['ignore', log.fd, log.fd] });
     await once(child, 'spawn');
-    child.unref();
-    const identity = await identifyProcess(child.pid ?? 0);
-    if (identity !== undefined) await replaceFile(file, JSON.stringify(identity));
-    return identity !== undefined;
+    return await recordOrKill(child, file);
   } finally {
     await log.close();
   }
 }
 
+/** A process that cannot be recorded is killed, because no later command could stop it. */
+async function recordOrKill(child: ChildProcess, file: string): Promise<boolean> {
+  try {
+    const identity = await identifyProcess(child.pid ?? 0);
+    if (identity !== undefined) await replaceFile(file, JSON.stringify(identity));
+    return identity !== undefined;
+  } catch (error) {
+    if (child.kill('SIGKILL')) await once(child, 'exit');
+    throw error;
+  } finally {
+    child.unref();
+  }
+}
+
 /** Returns the process that `startInBackground` recorded in this file, or `undefined` if there is none. */
 export async function processIn(file: string): Promise<ProcessIdentity | undefined> {
-  const text = await readFile(file, 'utf8').catch(() => undefined);
+  const text = await readFile(file, 'utf8').catch((error: unknown) => {
+    if (isFileError(error, 'ENOENT', 'ENOTDIR')) return undefined;
+    throw fileFailure(file, error);
+  });
   return text === undefined ? undefined : processIdentitySchema.parse(JSON.parse(text));
 }
 

@@ -1,6 +1,11 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { expect, test } from 'vitest';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { LocalProcesses } from '../../../src/system/localProcesses.ts';
 import { systemClock } from '../../../src/system/machine.ts';
 import { endProcess, identifyProcess, processState } from '../../../src/system/processes.ts';
 
@@ -17,4 +22,41 @@ test('endProcess kills a process only if its whole identity matches, because pid
   await endProcess(identity, systemClock);
   expect(await processState(identity)).toBe('gone');
   expect(await ended).toEqual([null, 'SIGKILL']);
+});
+
+/** A directory takes the place of the record of `server`, so that it can be neither read nor written. */
+async function withUnusableRecord() {
+  const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-processes-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  await mkdir(join(dir, 'server.json'));
+  return new LocalProcesses(dir, systemClock);
+}
+
+test('a server that cannot be recorded is not left running', async () => {
+  const processes = await withUnusableRecord();
+  const children: ChildProcess[] = [];
+  const collect = (message) => children.push(message.process);
+  subscribe('child_process', collect);
+  onTestFinished(() => void unsubscribe('child_process', collect));
+  await expect(processes.start('server', 'sleep', ['20'])).rejects.toMatchObject({ code: 'E_DISK' });
+  expect(children.map(({ signalCode }) => signalCode)).toEqual(['SIGKILL']);
+});
+
+test('a server whose record cannot be read does not count as gone', async () => {
+  const processes = await withUnusableRecord();
+  await expect(processes.state('server')).rejects.toMatchObject({ failure: 'unavailable' });
+  expect(await processes.state('never started')).toBe('gone');
+});
+
+test.runIf(process.platform === 'linux')('a lack of file descriptors makes no process count as gone', () => {
+  const script = `
+    import { openSync } from 'node:fs';
+    import { identifySelf, isAlive } from '${new URL('../../../dist/system/processes.js', import.meta.url)}';
+    const { stdout } = process;
+    const self = await identifySelf();
+    try { for (;;) openSync('/dev/null'); } catch {}
+    stdout.write(await isAlive(self).then(String, String));`;
+  const node = [process.execPath, '--input-type=module', '-e', script];
+  const printed = execFileSync('sh', ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...node]);
+  expect(String(printed)).toMatch(/PortError: .*EMFILE/);
 });
