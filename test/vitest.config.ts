@@ -103,6 +103,7 @@ export default defineConfig({
     isolate: false,
     sequence: { sequencer: DrillsFirst },
     globalSetup: ['test/support/s3/globalSetup.ts'],
+    setupFiles: ['test/support/stalledRequests.ts'],
     projects: Object.keys(SUITES).flatMap(listProjects),
   },
 });

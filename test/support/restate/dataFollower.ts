@@ -55,6 +55,8 @@ class EventProcess<Event extends { event: string }> {
   /** Returns the exit code. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<unknown> {
     this.#child.kill(signal);
+    const hasExited = () => (this.#child.exitCode ?? this.#child.signalCode) !== null;
+    await Promise.race([this.#closed, eventually(`the follower's exit after ${signal}`, hasExited)]);
     return (await this.#closed)[0];
   }
 }
