@@ -112,6 +112,6 @@ function findCopy({ outsiders }: StoreReport, { logletId }: Descriptor): LogletS
   return outsiders.find(({ descriptor }) => descriptor.logletId === logletId);
 }
 
-function isInstalled({ descriptor, activatedAt, close, localTail }: LogletState): boolean {
+export function isInstalled({ descriptor, activatedAt, close, localTail }: LogletState): boolean {
   return activatedAt !== undefined || close !== undefined || localTail > descriptor.start;
 }

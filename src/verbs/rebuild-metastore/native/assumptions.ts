@@ -3,6 +3,7 @@ import type { Observation } from '../../../core/evidence.ts';
 import { compareMoments } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { listed } from '../../../core/logNames.ts';
+import type { MissingLogs } from '../../../core/missingLogs.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
 import { joined } from '../../../core/reconstruct/segments.ts';
@@ -19,6 +20,7 @@ export interface AssumingLog extends Pick<Reconstruction, 'blindSpots' | 'relies
 export function assumptions(
   { observation, consent }: { observation: Observation; consent: Consent },
   all: readonly AssumingLog[],
+  unseen: Places | undefined,
 ): string[] {
   const included = all.filter(({ plan }) => plan.decision !== 'left out');
   const logs = included.map(({ plan }) => plan);
@@ -28,6 +30,7 @@ export function assumptions(
     `Your configuration lists every server of this cluster: ${named}.`,
     'From now on, no new disk is admitted through the old MetaStore.',
     "No server's data was restored from an older copy.",
+    unseen !== undefined && noUnlistedLog(unseen),
     ...noUnseenFork(all),
     ...noUnseenConsent(included),
     ...unread(observation),
@@ -38,6 +41,16 @@ export function assumptions(
     consent.repositoryDestroyed &&
       logs.some((log) => log.repositoryMissing !== undefined) &&
       'The repository that these logs required is permanently lost, and no recovery will ever use it again.',
+  );
+}
+
+type Places = Pick<MissingLogs, 'unheard' | 'newDisks'>;
+
+/** A log is unknown if all of its loglets, and every record of its name, are out of reach. */
+function noUnlistedLog(places: Places): string {
+  return (
+    'This cluster has no log that the plan does not list. Check that yourself: a whole log may be missing ' +
+    `if it was stored only on ${describePlaces(places)}.`
   );
 }
 
@@ -75,6 +88,10 @@ function describeBlindSpots(logs: readonly AssumingLog[]): string {
   const distinct = (servers: readonly ServerId[]) => [...new Set(servers)].sort();
   const unheard = distinct(spots.flatMap((one) => one.unheard));
   const newDisks = distinct(spots.flatMap((one) => (one.canHost ? one.newDisks : [])));
+  return describePlaces({ unheard, newDisks });
+}
+
+function describePlaces({ unheard, newDisks }: Places): string {
   return listOf(
     unheard.length > 0 && listed(unheard),
     newDisks.length > 0 && `any earlier disk of ${listed(newDisks)}`,

@@ -5,6 +5,7 @@ import type { Observation } from '../../../core/evidence.ts';
 import { outdated } from '../../../core/findings/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, RecoveryId } from '../../../core/ids.ts';
+import { findMissingLogs, type MissingLogs } from '../../../core/missingLogs.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/end.ts';
 import { listSides } from '../../../core/reconstruct/holdings.ts';
@@ -52,6 +53,7 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   const { observation, consent } = input;
   const generation = input.generation ?? nextGeneration(observation, input.recoveryId);
   const planned = planLogs(input, generation);
+  const unseen = findUnseenPlaces(observation, planned);
   return {
     schemaVersion: 1,
     kind: 'rebuild-metastore',
@@ -59,7 +61,8 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
     generation,
     fenced: input.generation !== undefined,
     ...(input.reconfigure === true && { reconfigure: true as const }),
-    assumptions: [...assumptions(input, planned), ...planned.flatMap(({ trusted }) => trusted)],
+    assumptions: [...assumptions(input, planned, unseen), ...planned.flatMap(({ trusted }) => trusted)],
+    ...(unseen && { unlistedLogsMayBeOn: [...unseen.unheard, ...unseen.newDisks].sort() }),
     consent: {
       acceptLoss: [...consent.acceptLoss].sort(),
       acceptUnproven: [...consent.acceptUnproven].sort(),
@@ -76,6 +79,16 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
     ],
     logs: planned.map(({ plan }) => plan),
   };
+}
+
+/**
+ * Returns the places that could hide a whole log, unless the MetaStore knows every log and the plan leaves it
+ * unchanged. An outdated register shows that the MetaStore is an old copy, which may lack whole logs too.
+ */
+function findUnseenPlaces(observation: Observation, planned: readonly Planned[]): MissingLogs | undefined {
+  const missing = findMissingLogs(observation);
+  const isInDoubt = missing.mayBeUnnamed || planned.length === 0 || planned.some(({ isOpen }) => isOpen);
+  return isInDoubt && missing.unheard.length + missing.newDisks.length > 0 ? missing : undefined;
 }
 
 /** Whether the plan would install a chain for some log, or refuse to rebuild one. */

@@ -131,6 +131,8 @@ export const planSchema = z.strictObject({
   /** Every rebuilt log continues in a new loglet. */
   reconfigure: z.literal(true).exactOptional(),
   assumptions: z.array(z.string()),
+  /** Present if these servers, or their earlier disks, could hold a whole log that `logs` does not list. */
+  unlistedLogsMayBeOn: z.array(serverIdSchema).exactOptional(),
   consent: z.strictObject({
     acceptLoss: z.array(logIdSchema),
     acceptUnproven: z.array(logIdSchema),

@@ -38,7 +38,6 @@ export function rebuildText(plan: RebuildPlan, isVerbose = false): string {
 }
 
 export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
-  const isRight = plan.logs.every((log) => log.decision === 'nothing to do');
   const isIdle = plan.logs.every(({ decision }) => decision !== 'install' && decision !== 'refuse');
   return [
     ...serversText(plan),
@@ -46,10 +45,23 @@ export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
     ...(isVerbose || plan.logs.length <= MOST_IN_FULL
       ? plan.logs.flatMap((log) => logText(log, isVerbose))
       : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
-    ...(isIdle
-      ? ['', isRight ? 'Every register is correct: no action is needed.' : 'There is no register to write.']
-      : actionsText(plan)),
+    ...(isIdle ? ['', ...idleText(plan)] : actionsText(plan)),
   ];
+}
+
+function idleText(plan: RebuildPlan): string[] {
+  const isRight =
+    plan.unlistedLogsMayBeOn === undefined && plan.logs.every((log) => log.decision === 'nothing to do');
+  if (isRight) return ['Every register is correct: no action is needed.'];
+  return ['There is no register to write.', ...unlistedText(plan)];
+}
+
+function unlistedText({ unlistedLogsMayBeOn: servers }: RebuildPlan): string[] {
+  return listOf(
+    servers !== undefined &&
+      'Check that all of your logs are listed. A whole log may be missing if it was stored only on ' +
+        `${names(servers)}.`,
+  );
 }
 
 function serversText({ servers }: RebuildPlan): string[] {
@@ -257,12 +269,13 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
 export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): string {
   const open = [
     ...results.filter((log) => 'failed' in log),
-    ...plan.logs.filter(({ decision }) => decision === 'left out'),
+    ...plan.logs.filter(({ decision }) => decision === 'left out' || decision === 'nothing left'),
   ];
   const but = open.length === 0 ? '' : `, except for ${logsText(open.map(({ logId }) => logId))}`;
   return [
     `${plan.cluster.name} is rebuilt as generation ${describeGeneration(plan.generation)}${but}.`,
     ...resultLines(plan, results),
+    ...unlistedText(plan),
     ...results.flatMap((log) => ('failed' in log ? [] : otherSideText(log.logId, log.otherSide))),
   ].join('\n');
 }
@@ -288,7 +301,10 @@ export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]
   const left = logs.flatMap(({ logId, decision }) =>
     decision === 'left out' ? { logId, text: `LEFT OUT, and still without a register. ${again}` } : [],
   );
-  return byLogs([...restored, ...left]);
+  const missing = logs.flatMap(({ logId, decision }) =>
+    decision === 'nothing left' ? { logId, text: 'NOT REBUILT, because no reachable server holds it.' } : [],
+  );
+  return byLogs([...restored, ...left, ...missing]);
 }
 
 /** A log that was released from a lost repository is bound to the new one by its next reconfiguration. */
