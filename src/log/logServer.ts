@@ -41,6 +41,8 @@ export type PausedLoglet = Frozen<z.infer<typeof pausedLogletSchema>>;
 export type EntriesDigest = JsonReply<'digest'>;
 /** A server that another server could reach. */
 export type ReachedPeer = JsonReply<'reachPeers'>['peers'][number];
+/** Whether a server could store entries on one of its peers. */
+export type ProbedPeer = JsonReply<'probePeers'>['peers'][number];
 /** The outcome of an append that reached the sequencer. Positions are consecutive from `from`. */
 export type AppendOutcome = Frozen<z.infer<typeof appendOutcomeSchema>>;
 
@@ -69,6 +71,12 @@ export interface LogServer {
 
   /** Which of these peers this server can reach. It contacts only addresses from its own configuration. */
   reachPeers(serverIds: readonly ServerId[]): Promise<readonly ReachedPeer[]>;
+
+  /**
+   * Checks that a sequencer of this server could store entries on each of these peers. It contacts only
+   * addresses from its own configuration, and changes nothing. A store without peers lacks this call.
+   */
+  probePeers?(serverIds: readonly ServerId[]): Promise<readonly ProbedPeer[]>;
 
   /**
    * Adopts the generation if it is greater than or equal to the current one. From then on, the server refuses

@@ -61,6 +61,9 @@ export class TestCluster {
   /** The warnings that clients have reported. */
   readonly warnings: string[] = [];
 
+  /** Replace it to change what a server finds at the address of a peer. */
+  route = (_from: ServerId, to: ServerId): LogServer | undefined => this.servers.get(to);
+
   private constructor(world: World, repositoryId: string, random: SeededRandom) {
     const durability = world.durability ?? { kind: 'all' };
     const mode = world.snapshots ?? 'off';
@@ -178,7 +181,7 @@ export class TestCluster {
         generation: FIRST_GENERATION,
         clock: this.clock,
         random: this.random,
-        connect: (peer) => servers.get(peer),
+        connect: (peer) => this.route(id, peer),
       });
       servers.set(id, server);
     }

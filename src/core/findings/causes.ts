@@ -98,13 +98,17 @@ export function commandFor(finding: Finding): NextCommand | null {
   return typeof next === 'function' ? next(finding) : (next ?? null);
 }
 
+export function playbookFor({ code, playbook }: Finding): string | null {
+  return playbook === undefined ? (EXPLAINED[code].playbook ?? null) : playbook;
+}
+
 export function reportFinding(finding: Finding): ReportedFinding {
   const { code, message, logId, logletId, serverIds, sides } = finding;
   return {
     severity: severityOf(finding),
     code,
     message,
-    playbook: finding.playbook ?? EXPLAINED[code].playbook ?? null,
+    playbook: playbookFor(finding),
     next: commandFor(finding),
     ...omitUndefined({ logId, logletId, servers: serverIds, sides }),
   };

@@ -1,6 +1,6 @@
 import type { Chain } from '../chain.ts';
 import type { MetaStoreHealth } from '../codec/chain.ts';
-import { omitUndefined } from '../compare.ts';
+import { grouped, omitUndefined } from '../compare.ts';
 import type { EnsembleMember } from '../ensemble.ts';
 import type { AccessFailure, Observation, ObservedServer } from '../evidence.ts';
 import { compareGenerations, type Generation, greatestGeneration } from '../generation.ts';
@@ -12,7 +12,9 @@ import { chainsOf, once, registerOf } from '../reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../reconstruct/reconstruct.ts';
 import type { SegmentVerdict } from '../reconstruct/segments.ts';
 import type { DisplacedEntries } from '../rollback.ts';
-import { type LastLoglet, lastLoglet } from './lastLoglet.ts';
+import { type LastLoglet, lastLoglet, withPaths } from './lastLoglet.ts';
+import type { PeerReport } from './paths.ts';
+import type { ShortCopy } from './shortCopies.ts';
 
 /** One raw observation of a cluster. */
 export interface ClusterObservation {
@@ -54,6 +56,8 @@ export interface LogState {
    */
   readonly rebuilt: Reconstruction;
   readonly last?: LastLoglet;
+  /** The copies of the last loglet that do not catch up. Absent if they were not asked again. */
+  readonly short?: readonly ShortCopy[];
   readonly snapshot?: Chain;
 }
 
@@ -98,16 +102,22 @@ function deriveLogState(observation: Observation, logId: LogId): LogState {
   return { logId, rebuilt, ...omitUndefined({ register, last, snapshot }) };
 }
 
-/**
- * Updates the state with the sequencers' replies. `refused` lists the loglets whose sequencer is reachable
- * but refuses requests because it has stopped.
- */
-export function withRefused(state: ClusterState, refused: ReadonlySet<LogletId>): ClusterState {
-  const servers = serversById(state.observation);
+/** The answers to the questions that follow an observation. */
+export interface Probes {
+  /** The loglets whose sequencer is reachable but refuses requests because it has stopped. */
+  readonly refused: ReadonlySet<LogletId>;
+  /** What each server with a sequencer reported about the other members. */
+  readonly peers: ReadonlyMap<ServerId, PeerReport>;
+  readonly short: readonly ShortCopy[];
+}
+
+export function withProbes(state: ClusterState, { refused, peers, short }: Probes): ClusterState {
+  const byLoglet = grouped(short, ({ copy }) => copy.state.descriptor.logletId);
   const logs = state.logs.map((log) => {
-    if (log.last === undefined || !refused.has(log.last.info.logletId)) return log;
-    const last = lastLoglet(log.last.info, servers, refused);
-    return { ...log, ...(last && { last }) };
+    if (log.last === undefined) return log;
+    const { logletId } = log.last.info;
+    const last = withPaths(log.last, peers, refused.has(logletId));
+    return { ...log, last, short: byLoglet.get(logletId) ?? [] };
   });
   return { ...state, logs };
 }

@@ -14,8 +14,8 @@ export interface Finding extends Subject {
   readonly code: FindingCode;
   /** Overrides the code's default severity. */
   readonly severity?: Severity;
-  /** Overrides the code's default playbook. */
-  readonly playbook?: string;
+  /** Overrides the code's default playbook. `null` means that no playbook fits. */
+  readonly playbook?: string | null;
   /** Overrides the code's default command. `null` means that no command helps. */
   readonly next?: NextCommand | null;
   /** Full sentences that describe the problem and what it means for the data. */
@@ -311,7 +311,7 @@ const CODES = {
     severity: 'warning',
     playbook: 'under-replicated',
     next: nextCommand('repair'),
-    many: ({ logs }) => `Sealed segments of ${logs} have fewer complete copies than they should.`,
+    many: ({ logs }) => `Segments of ${logs} have fewer complete copies than they should.`,
   },
   REPLICATION_TOO_LOW: { severity: 'warning' },
   RECOVERY_NOT_VERIFIED: {

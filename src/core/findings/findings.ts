@@ -3,10 +3,12 @@ import { backupChecks } from './checks/backups.ts';
 import { isSplit } from './checks/etcd.ts';
 import { lastLogletChecks } from './checks/lastLoglet.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
+import { pathChecks } from './checks/paths.ts';
 import { recoveryChecks } from './checks/recovery.ts';
 import { rollbackChecks } from './checks/rollback.ts';
 import { segmentChecks } from './checks/segments.ts';
 import { serverChecks } from './checks/servers.ts';
+import { shortCopyChecks } from './checks/shortCopies.ts';
 import type { ClusterState, LogState } from './clusterState.ts';
 import { EXPLAINED, type Finding, type FindingCode, type Severity } from './finding.ts';
 
@@ -18,6 +20,8 @@ const CHECKS = [
   ...rollbackChecks,
   ...serverChecks,
   ...lastLogletChecks,
+  ...pathChecks,
+  ...shortCopyChecks,
   ...segmentChecks,
   ...backupChecks,
 ];

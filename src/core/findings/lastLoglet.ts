@@ -3,7 +3,7 @@ import type { Descriptor } from '../descriptor.ts';
 import { type Durability, zoneOf } from '../durability.ts';
 import { ENSEMBLE_LOCATION } from '../ensemble.ts';
 import { type Copy, isRunningUnseen, type ObservedServer } from '../evidence.ts';
-import type { LogletId, Position, ServerId } from '../ids.ts';
+import type { Position, ServerId } from '../ids.ts';
 import {
   containsCommitQuorum,
   isSealQuorum,
@@ -15,9 +15,13 @@ import {
 import { liveMembers } from '../reconstruct/candidates.ts';
 import type { LogletInfo } from '../reconstruct/logletInfo.ts';
 import { committedLowerBound, tailAnswers } from '../tail.ts';
+import { judgePaths, listPaths, type Path, type Paths, type PeerReport, withoutTargets } from './paths.ts';
 
 /** The value of a log's `taking` if nothing shows whether it takes appends. */
 export const NOT_EXAMINED = 'not examined';
+
+/** The value of a log's `taking` if enough members are running, but its sequencer reaches too few. */
+export const CUT_OFF = 'nothing: sequencer cut off';
 
 /** Whether a log's last loglet accepts appends, and if not, why. */
 type Taking =
@@ -35,7 +39,8 @@ type Taking =
   | 'nothing: members missing'
   /** Enough members answer, but too few of them can store entries. */
   | 'nothing: disks full'
-  /** The answer depends on running members that this machine could not examine. */
+  | typeof CUT_OFF
+  /** The answer depends on running members, or on paths between them, that could not be examined. */
   | typeof NOT_EXAMINED;
 
 export interface LastLoglet {
@@ -50,13 +55,14 @@ export interface LastLoglet {
   readonly runningMargin: Margin;
   /** Members that answer, and cannot store entries. */
   readonly full: readonly ServerId[];
+  /** Absent if the sequencers were not asked. */
+  readonly paths?: Paths;
 }
 
 /** Returns `undefined` if only a close record names the loglet, because its policy is then unknown. */
 export function lastLoglet(
   info: LogletInfo,
   servers: ReadonlyMap<ServerId, ObservedServer>,
-  refused?: ReadonlySet<LogletId>,
 ): LastLoglet | undefined {
   const { durability } = info;
   if (durability === undefined) return undefined;
@@ -77,8 +83,46 @@ export function lastLoglet(
     const answer = servers.get(id)?.answer;
     return answer?.kind === 'answered' && answer.status.room === 'none';
   });
-  const taking = judgeAppends({ ...info, durability }, { live, unseen, full, servers, refused });
+  const taking = judgeAppends({ ...info, durability }, { live, unseen, full, servers });
   return { info, live, missing, taking, margin, runningMargin, full };
+}
+
+/** Lists the paths that decide whether appends succeed. There are none if the members alone rule that out. */
+export function pathsToProbe({ info, live, full, taking }: LastLoglet): Path[] {
+  if (taking !== 'appends' && taking !== 'appends after a new sequencer') return [];
+  return listPaths(info, idsOf(live)).filter(({ to }) => !full.includes(to));
+}
+
+/**
+ * Judges a last loglet again, with the reports of its sequencers about their peers. `isRefused` means that a
+ * sequencer refused to report its tail. A stripe's sequencer also refuses if it has no address for another
+ * one, so a broken path takes precedence.
+ */
+export function withPaths(
+  last: LastLoglet,
+  reports: ReadonlyMap<ServerId, PeerReport>,
+  isRefused: boolean,
+): LastLoglet {
+  const { info, live, full } = last;
+  const paths = judgePaths(pathsToProbe(last), reports);
+  if (last.taking !== 'appends' || info.durability === undefined) return { ...last, paths };
+  const system = quorumSystem(info.durability, info.nodeset);
+  const active = idsOf(live.filter(({ state }) => state.activatedAt !== undefined));
+  const storing = active.filter((id) => !full.includes(id));
+  const commitsWithout = (lost: readonly Path[]): boolean =>
+    containsCommitQuorum(system, new Set(withoutTargets(storing, lost)));
+  if (!commitsWithout(paths.broken)) return { ...last, paths, taking: CUT_OFF };
+  if (isRefused) return { ...last, paths, taking: 'appends after a new sequencer' };
+  return {
+    ...last,
+    paths,
+    taking: commitsWithout([...paths.broken, ...paths.unknown]) ? 'appends' : NOT_EXAMINED,
+  };
+}
+
+/** Whether the members and their sequencers are ready, and no path between them is known to be in the way. */
+export function mayTakeAppends({ taking, paths }: LastLoglet): boolean {
+  return taking === 'appends' || (taking === NOT_EXAMINED && (paths?.unknown.length ?? 0) > 0);
 }
 
 interface Seen {
@@ -86,7 +130,6 @@ interface Seen {
   readonly unseen: readonly ServerId[];
   readonly full: readonly ServerId[];
   readonly servers: ReadonlyMap<ServerId, ObservedServer>;
-  readonly refused: ReadonlySet<LogletId> | undefined;
 }
 
 function judgeAppends(info: LogletInfo & { readonly durability: Durability }, seen: Seen): Taking {
@@ -119,8 +162,8 @@ function idsOf(copies: readonly Copy[]): ServerId[] {
  * A sequencer lives in one process, so it does not survive a restart of its server. It also stops at the
  * first sealed copy that it meets, even if a commit quorum of other copies is still open.
  */
-function hasSequencer(info: LogletInfo, { live, servers, refused }: Seen): boolean {
-  if (live.some(({ state }) => state.sealed) || refused?.has(info.logletId) === true) return false;
+function hasSequencer(info: LogletInfo, { live, servers }: Seen): boolean {
+  if (live.some(({ state }) => state.sealed)) return false;
   const sequencers = sequencersOf(info);
   return (
     sequencers.length > 0 &&

@@ -6,7 +6,7 @@ import {
   type ClusterState,
   deriveState,
   type MetaStoreStatus,
-  withRefused,
+  withProbes,
 } from '../../core/findings/clusterState.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import { runChecks } from '../../core/findings/findings.ts';
@@ -20,6 +20,8 @@ import { findDifferences } from './compareBackup.ts';
 import { classifyAccessFailure } from './inventories.ts';
 import { withSightings } from './liveness.ts';
 import { observe, type Registers } from './observe.ts';
+import { probePaths } from './peerProbes.ts';
+import { findShortCopies } from './shortCopies.ts';
 
 /**
  * Observes the whole cluster. A MetaStore that denies access or holds corrupt data does not make this fail;
@@ -180,12 +182,12 @@ export interface Judged {
 
 /**
  * Observes the cluster, queries the sequencers and runs the checks. A sequencer whose loglet was sealed
- * elsewhere accepts no appends, and the copies do not show that.
+ * elsewhere, or that cannot reach the other members, accepts no appends, and the copies do not show that.
  */
-export async function judge(cluster: Cluster): Promise<Judged> {
-  const seen = deriveState(await observeCluster(cluster));
-  const sequencers = await askSequencers(cluster, seen);
-  const { refused } = sequencers;
-  const state = refused.size === 0 ? seen : withRefused(seen, refused);
+export async function judge(cluster: Cluster, depth?: 'newest' | 'all'): Promise<Judged> {
+  const seen = deriveState(await observeCluster(cluster, depth));
+  const [sequencers, peers] = await Promise.all([askSequencers(cluster, seen), probePaths(cluster, seen)]);
+  const short = await findShortCopies(cluster, seen, sequencers.acknowledged);
+  const state = withProbes(seen, { refused: sequencers.refused, peers, short });
   return { state, findings: runChecks(state), sequencers };
 }

@@ -17,6 +17,7 @@ import type {
   InventoryQuery,
   LogServer,
   PausedLoglet,
+  ProbedPeer,
   SealedLoglet,
   StripePart,
 } from '../logServer.ts';
@@ -116,6 +117,16 @@ export class HttpLogServer implements LogServer {
   async reachPeers(serverIds: readonly ServerId[]): ReturnType<LogServer['reachPeers']> {
     const answer = await this.#json('reachPeers', { serverIds });
     return answer.ok ? answer.value.peers : [];
+  }
+
+  async probePeers(serverIds: readonly ServerId[]): Promise<readonly ProbedPeer[]> {
+    // The server waits for its peers as long as it would for an append.
+    const call = {
+      ...this.#reading('probePeers', '/v1/probePeers'),
+      body: toJson({ serverIds }),
+      timeoutMs: this.#appendTimeoutMs,
+    };
+    return decode(call, replySchema('probePeers'), await this.#transport.ask(call)).peers;
   }
 
   adopt(generation: Generation): Promise<Answer<ServerStatus>> {

@@ -18,6 +18,7 @@ import type {
   InventoryQuery,
   LogServer,
   PausedLoglet,
+  ProbedPeer,
   ReachedPeer,
   SealedLoglet,
 } from '../logServer.ts';
@@ -27,12 +28,14 @@ import { type EntryCheck, listInventory, listStoredInventory } from './inventory
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import { digest, type ReadRequest, read, states } from './machine/read.ts';
 import { MachineServer } from './machineServer.ts';
+import { probePeer } from './peerProbe.ts';
 import { Sequencers } from './sequencers.ts';
 import type { LogStore, ServerRecord } from './store.ts';
 import { StripeMerger } from './stripeMerger.ts';
 
 /** Shorter than a client's timeout, so that a hung peer does not make this server look unreachable too. */
 const PEER_TIMEOUT_MS = 1_000;
+const APPEND_TIMEOUT_MS = 5_000;
 
 export interface NodeOptions {
   readonly store: LogStore;
@@ -77,7 +80,7 @@ export class LogServerNode extends MachineServer implements LogServer {
       incarnation: this.incarnation,
       connect: (serverId) => (serverId === this.serverId ? this : options.connect(serverId)),
       clock: options.clock,
-      appendTimeoutMs: options.appendTimeoutMs ?? 5_000,
+      appendTimeoutMs: options.appendTimeoutMs ?? APPEND_TIMEOUT_MS,
       queueBytes: options.queueBytes ?? 64 * 1024 * 1024,
     });
   }
@@ -100,6 +103,12 @@ export class LogServerNode extends MachineServer implements LogServer {
     });
     await waitAtMost(this.#options.clock, PEER_TIMEOUT_MS, Promise.allSettled(asked));
     return [...reached];
+  }
+
+  /** A peer gets as much time as a sequencer would give it, so that a slow peer is not reported as lost. */
+  probePeers(serverIds: readonly ServerId[]): Promise<ProbedPeer[]> {
+    const { connect, clock, appendTimeoutMs: timeoutMs = APPEND_TIMEOUT_MS } = this.#options;
+    return Promise.all([...new Set(serverIds)].map((id) => probePeer(id, connect(id), { clock, timeoutMs })));
   }
 
   override async retire(...args: Parameters<LogServer['retire']>): Promise<Answer<ServerStatus>> {

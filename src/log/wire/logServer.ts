@@ -117,6 +117,15 @@ const pausedLoglets = z.strictObject({ loglets: z.array(pausedLogletSchema) });
 /** Clients suspect that a sequencer has failed if it does not respond for longer than this. */
 export const LONGEST_PAUSE_MS = 2_000;
 
+/** `incarnation` identifies the process that answered at the peer's address. */
+const probedPeerSchema = z.discriminatedUnion('outcome', [
+  z.strictObject({ serverId: serverIdSchema, outcome: z.literal('reached'), incarnation: incarnationSchema }),
+  z.strictObject({
+    serverId: serverIdSchema,
+    outcome: z.enum(['no address', 'unreachable', 'denied', 'timeout']),
+  }),
+]);
+
 /** The calls whose request and response are both JSON: `POST /v1/<name>`. */
 export const JSON_CALLS = {
   adopt: {
@@ -213,6 +222,14 @@ export const JSON_CALLS = {
     reply: z.strictObject({
       peers: z.array(serverStatusSchema.pick({ serverId: true, storeId: true, clusterId: true })),
     }),
+  },
+  probePeers: {
+    role: 'monitor',
+    summary:
+      'Check that a sequencer of this server could store entries on these configured peers. ' +
+      'The check changes nothing.',
+    body: z.strictObject({ serverIds: z.array(serverIdSchema).max(10_000) }),
+    reply: z.strictObject({ peers: z.array(probedPeerSchema) }),
   },
   digest: {
     role: 'read',

@@ -1,4 +1,4 @@
-import { NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
+import { CUT_OFF, NOT_EXAMINED } from '../../core/findings/lastLoglet.ts';
 import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
 import { folded, inflect, listOf, plural } from '../../core/text.ts';
 import { type ChainFacts, chainPicture, type Picture } from '../../plans/picture/picture.ts';
@@ -23,7 +23,8 @@ export function logText(log: AssessedLog, assessment: Assessment, hasPicture: bo
   );
   const { data, segments, trimPoint } = log;
   const held = data && data.upTo > trimPoint ? `${trimPoint} to ${data.upTo}` : 'no contiguous range';
-  const taking = isRolledBack ? 'takes appends, but has lost entries' : 'OK, takes appends';
+  const flaw = isRolledBack ? 'has lost entries' : segments.at(-1)?.shortCopies && 'has a short copy';
+  const taking = flaw === undefined ? 'OK, takes appends' : `takes appends, but ${flaw}`;
   return listOf(
     '',
     `Log ${log.logId}: ${log.writable ? taking : takingText(log)}; ${tailText(log)}; ${version}`,
@@ -44,6 +45,7 @@ const TAKING: Readonly<Record<string, string>> = {
   'nothing: not activated': 'no appends (not activated)',
   'nothing: disks full': 'no appends (disks full)',
   'nothing: members missing': 'no appends (members missing)',
+  [CUT_OFF]: 'no appends (its sequencer cannot reach the members)',
   'nothing: its last loglet is not known': 'no appends (its last loglet is not known)',
 };
 
@@ -70,7 +72,7 @@ function segmentsText({ segments, loss }: AssessedLog): string[] {
 }
 
 function segmentText(segment: Segment, status: Status): string {
-  const { index, start, end, state, nodeset, responders, laterCopies = [] } = segment;
+  const { index, start, end, state, nodeset, responders, laterCopies = [], shortCopies } = segment;
   const silent = nodeset.filter((id) => !responders.includes(id));
   const allAnswer = isHosted(segment) ? `${names(nodeset)} answers` : `all ${nodeset.length} answer`;
   const copies =
@@ -81,11 +83,12 @@ function segmentText(segment: Segment, status: Status): string {
         : `without ${names(silent)}`;
   const shown = state === 'lost' && status === 'DOWN' ? 'unavailable' : state;
   const range = end === null ? `from ${start}` : `${start} to ${end}`;
+  const short = shortCopies === undefined ? '' : `; short on ${names(shortCopies)}`;
   const gaps =
     segment.missing.length > 0 ? `; not on any reachable server: ${intervals(segment.missing)}` : '';
   return (
     `  ${String(index).padEnd(3)}  ${status.padEnd(4)}  ${shown}, ${range}, ` +
-    `${layoutText(segment)}; ${copies}${gaps}`
+    `${layoutText(segment)}; ${copies}${short}${gaps}`
   );
 }
 
@@ -152,7 +155,9 @@ export function logPicture(log: AssessedLog, assessment: Assessment): Picture | 
   return chainPicture({
     segments: log.segments.map((segment) => ({
       ...segment,
-      holders: [...segment.responders, ...(segment.laterCopies ?? [])],
+      holders: [...segment.responders, ...(segment.laterCopies ?? [])].filter(
+        (id) => segment.shortCopies?.includes(id) !== true,
+      ),
     })),
     trimPoint: log.trimPoint,
     tail: log.tail ?? undefined,

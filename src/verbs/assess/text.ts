@@ -1,3 +1,4 @@
+import { CUT_OFF } from '../../core/findings/lastLoglet.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, logsText } from '../../core/logNames.ts';
 import { folded, listOf } from '../../core/text.ts';
@@ -125,6 +126,8 @@ export function nextAfterAssess(assessment: Assessment): string {
     );
   if (next === null && findings.some(({ code }) => code === 'METASTORE_FILLING'))
     return 'free space in the MetaStore as described above, and assess again.';
+  if (next === null && assessment.logs.some(({ taking }) => taking === CUT_OFF))
+    return 'restore the connections between the servers as described above, and assess again.';
   if (next === null) return withoutCommand(assessment);
   const playbook = next.playbook === null ? '' : ` (playbook ${next.playbook})`;
   const command = `\`${next.command}\`${playbook}`;

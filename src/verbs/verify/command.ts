@@ -8,15 +8,16 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { isFailure } from '../../core/errors.ts';
 import { reportFinding } from '../../core/findings/causes.ts';
 import { isLost } from '../../core/findings/checks/segments.ts';
-import { type ClusterState, deriveState, type LogState } from '../../core/findings/clusterState.ts';
+import type { ClusterState, LogState } from '../../core/findings/clusterState.ts';
 import { isUsable, runChecks } from '../../core/findings/findings.ts';
 import { describeGeneration, type Generation } from '../../core/generation.ts';
 import { type LogId, logId } from '../../core/ids.ts';
 import { openLog, restateDeps } from '../../engines/connection.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import { observeCluster } from '../../engines/native/clusterState.ts';
+import { type Judged, judge } from '../../engines/native/clusterState.ts';
 import { changeChain } from '../../engines/native/currentRegister.ts';
 import { releaseLog } from '../../engines/native/finish.ts';
+import { type CompletedCopy, listRefills, refillCopy } from '../../engines/native/shortCopies.ts';
 import { verifyBackups } from '../../engines/native/verifyBackups.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -106,7 +107,10 @@ function losses(app: Cli & Files & Clusters, checked: number, lost: readonly Los
 }
 
 interface VerifyOptions {
-  /** Allow trimming and collection again on logs that a recovery froze, if nothing is lost. */
+  /**
+   * Complete short copies of last loglets. Allow trimming and collection again on logs that a recovery
+   * froze, if nothing is lost.
+   */
   readonly release?: boolean;
   /** Selects the logs whose losses the operator accepts. These logs are released too. */
   readonly acceptLoss?: (logs: readonly LogId[]) => ReadonlySet<LogId>;
@@ -123,7 +127,10 @@ const LOGS_AT_A_TIME = 8;
  * with the chain.
  */
 export async function verify(cluster: Cluster, options: VerifyOptions = {}): Promise<Verification> {
-  const state = deriveState(await observeCluster(cluster, 'all'));
+  const before = await judge(cluster, 'all');
+  // Short copies are completed first, because reading everything may take hours.
+  const completed = options.release === true ? await completeCopies(cluster, before) : [];
+  const { state } = completed.length > 0 ? await judge(cluster, 'all') : before;
   const stage = cluster.reporter.stage('reading every copy');
   const checks = await TaskPool.each(state.logs, LOGS_AT_A_TIME, (log) =>
     verifyLog(cluster, log, state, (detail) => stage.update(`log ${log.logId}, ${detail}`)).catch((error) => {
@@ -146,7 +153,7 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
   // Observe again so that the report is current. The chains now record the accepted losses.
   const problems = hasChanged
     ? [
-        ...findProblems(deriveState(await observeCluster(cluster, 'all'))),
+        ...findProblems((await judge(cluster, 'all')).state),
         ...read.filter((one) => !isAccepted(one, changed.accepted)),
       ]
     : found;
@@ -167,7 +174,14 @@ export async function verify(cluster: Cluster, options: VerifyOptions = {}): Pro
     },
     problems: heaviestFirst(problems).map((one) => withNext(one, problems)),
     ...changed,
+    ...(completed.length > 0 && { completed }),
   };
+}
+
+async function completeCopies(cluster: Cluster, { state, findings }: Judged): Promise<CompletedCopy[]> {
+  const refills = listRefills(state.logs, findings);
+  const results = await TaskPool.each(refills, LOGS_AT_A_TIME, (refill) => refillCopy(cluster, refill));
+  return results.filter((result) => result !== undefined);
 }
 
 function findProblems(state: ClusterState): VerifyProblem[] {

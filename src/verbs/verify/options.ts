@@ -4,11 +4,12 @@ export const verify = [
     summary: 'read everything back, and compare all copies',
     description:
       'Compares the copies of each entry with each other, the chains with the loglets, ' +
-      'and the backups with the chains. After a recovery, run it with --apply to allow trimming again.',
+      'and the backups with the chains. With --apply, it first completes the copies of last loglets ' +
+      'that lack acknowledged entries. After a recovery, --apply also allows trimming again.',
     examples: ['vlog-dr verify', 'vlog-dr verify --apply --accept-loss orders'],
     options: [
       ['--probe', 'Restate: also add a segment to every log, to prove that this is possible'],
-      ['--apply', 'after a recovery, allow trimming and collection again if no loss is outstanding'],
+      ['--apply', 'complete short copies; after a recovery, allow trimming again if no loss is outstanding'],
       ['--accept-loss <LOG...>', 'with --apply: accept the lost entries of these logs, or of `all`'],
       ['--acked <FILE>', 'check only the entries that `sandbox load` recorded in this file'],
     ],

@@ -65,6 +65,10 @@ export const verificationSchema = z.object({
   released: z.array(logIdSchema),
   /** The losses that the operator accepted, as now recorded in the chains. */
   accepted: z.array(z.object({ logId: logIdSchema, positions: spans })),
+  /** The short copies of last loglets that were completed, with the positions that were added. */
+  completed: z
+    .array(z.object({ logId: logIdSchema, server: z.string(), from: positionSchema, to: positionSchema }))
+    .exactOptional(),
 });
 
 export type VerifyProblem = WithCommand<typeof problemSchema>;
@@ -157,7 +161,7 @@ const LISTED = 50;
 
 /** Formats a summary of the data that was read, and the problems found. */
 export function verifyText(result: Verification): string {
-  const { problems, released, accepted, cluster } = result;
+  const { problems, released, accepted, completed = [], cluster } = result;
   const all = [...found(problems), ...problems.filter(({ code }) => code === undefined)];
   const shown = all.slice(0, LISTED);
   return listOf(
@@ -165,6 +169,7 @@ export function verifyText(result: Verification): string {
     ...describeChecked(result),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
+    ...completed.map((one) => `Log ${one.logId}: added ${intervals([one])} to the copy on ${one.server}.`),
     released.length > 0 &&
       `${capital(logsText(released))}: trimming and garbage collection are allowed again.`,
     ...accepted.map(

@@ -50,6 +50,7 @@ beforeAll(async () => {
     admit: { generation, storeId },
     pledge: { generation },
     reachPeers: { serverIds: ['s2'] },
+    probePeers: { serverIds: ['s2'] },
     // The store id is wrong so that no damaged variant of this request succeeds: a retired server would be
     // useless to the remaining tests.
     retire: { generation, storeId: '00000000-0000-4000-8000-00000000dead' },

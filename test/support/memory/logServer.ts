@@ -130,6 +130,8 @@ export class MemoryLogServer implements LogServer {
   }
 
   status: LogServer['status'] = () => this.#call('status', (node) => node.status());
+  probePeers: LogServerNode['probePeers'] = (...args) =>
+    this.#call('probePeers', (node) => node.probePeers(...args));
   reachPeers: LogServer['reachPeers'] = (...args) =>
     this.#call('reachPeers', (node) => node.reachPeers(...args));
   adopt: LogServer['adopt'] = (...args) => this.#call('adopt', (node) => node.adopt(...args));

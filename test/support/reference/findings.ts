@@ -57,7 +57,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   WRONG_REPOSITORY: 'The repository that a log requires is missing, so the log cannot be reconfigured.',
   LOG_STUCK_SEALED: 'The last loglet is sealed and has no successor. No entry is lost.',
   LOG_NOT_ACTIVATED: 'A new loglet was installed but not activated. No entry is lost.',
-  LOG_NOT_WRITABLE: 'Too few servers of the last loglet are available to accept appends.',
+  LOG_NOT_WRITABLE:
+    'Too few servers of the last loglet are available to accept appends, or its sequencer cannot reach them. In the second case, correct the `--peers` file or the network.',
   PARTITION_BROKEN: 'Restate: a partition has stopped on a node.',
   SEGMENTS_WITHHELD:
     'Restate: an interrupted restore point is blocking new segments. Run `vlog-dr restore-point release`.',
@@ -90,14 +91,16 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: the newest snapshot of a partition is absent, incomplete, ' +
     'or older than the trim point of its log. Run `vlog-dr repair`.',
   REPLICATION_TOO_LOW:
-    'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. ' +
+    'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`, or correct the `--peers` file if a sequencer cannot reach a member. ' +
     "On Restate, the measure is the nodes' `default-replication`; " +
     'run `vlog-dr repair --replication COPIES`.',
   PARTITION_SNAPSHOTS_UNCHECKED:
     'Restate: the partition snapshots were not examined, ' +
     'because `partitionSnapshots` is not configured or cannot be read.',
   LOG_NOT_EXAMINED:
-    'Restate: a log uses a loglet that is not replicated, such as the local one. ' +
+    'A sequencer could not be asked whether it reaches its members, so it is unknown whether appends succeed. ' +
+    'This is a warning unless its server only runs an earlier release. ' +
+    'On Restate: a log uses a loglet that is not replicated, such as the local one. ' +
     'vlog-dr cannot examine or recover its records.',
   NODES_MOVED:
     'Restate: the nodes answer at new addresses, ' +
@@ -132,7 +135,8 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   WRONG_CLUSTER:
     'A server at a configured address belongs to a different cluster. ' +
     'No plan is applied to a native cluster until that is corrected.',
-  SEGMENT_UNDER_REPLICATED: 'A sealed segment has too few complete copies.',
+  SEGMENT_UNDER_REPLICATED:
+    'A segment has too few complete copies. If a copy of the last loglet lacks acknowledged entries and does not catch up, `vlog-dr verify --apply` completes it. The finding is critical if a seal could lose those entries.',
   RECOVERY_NOT_VERIFIED: 'A rebuilt log has not been read back yet. Trimming is disabled until then.',
   REGISTER_FILLING:
     "A log's chain takes more than half of the size that the MetaStore accepts. " +

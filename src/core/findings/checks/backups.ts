@@ -1,6 +1,7 @@
 import { versionsBehind } from '../../chain.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
+import { mayTakeAppends } from '../lastLoglet.ts';
 import { eachLog } from './each.ts';
 
 const backupBehind = eachLog(({ logId, register, snapshot }) => {
@@ -105,7 +106,7 @@ function describeRepository(
 ): string | undefined {
   if (repositoryUrl === undefined) return 'no repository is configured';
   if (observation.rejected.some((one) => one.source === 'snapshot' && one.name === repositoryUrl))
-    return last?.taking === 'appends' ? undefined : `${repositoryUrl} cannot be read`;
+    return last !== undefined && mayTakeAppends(last) ? undefined : `${repositoryUrl} cannot be read`;
   return observation.repository === undefined
     ? `there is no repository at ${repositoryUrl}`
     : `the repository at ${repositoryUrl} is a different one`;

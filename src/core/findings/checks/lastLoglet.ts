@@ -10,7 +10,7 @@ import { quorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import { replicaGroups } from '../../stripes.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check, Finding } from '../finding.ts';
-import { type LastLoglet, NOT_EXAMINED } from '../lastLoglet.ts';
+import { CUT_OFF, type LastLoglet, NOT_EXAMINED } from '../lastLoglet.ts';
 import { eachLog } from './each.ts';
 
 /** Reports each log that accepts no appends, with the reason. */
@@ -44,7 +44,9 @@ function inTheWay(
   canGoOn: boolean,
 ): Finding | undefined {
   switch (taking) {
+    // The checks of the paths report the last two.
     case 'appends':
+    case CUT_OFF:
     case NOT_EXAMINED:
       return undefined;
     case 'nothing: disks full':

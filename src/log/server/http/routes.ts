@@ -180,6 +180,10 @@ const CALLS: Calls = {
     ok: true,
     value: { peers: await node.reachPeers(serverIds) },
   }),
+  probePeers: async (node, { serverIds }) => ({
+    ok: true,
+    value: { peers: await node.probePeers(serverIds) },
+  }),
   digest: (node, request) => node.digest(request),
   reserve: (node, { logletId, count }) => node.reserve(logletId, count),
   pause: async (node, { pauseId, logletIds, forMs }) => answered(await node.pause(pauseId, logletIds, forMs)),

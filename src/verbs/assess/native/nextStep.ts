@@ -1,17 +1,18 @@
 import { lastSegment } from '../../../core/chain.ts';
 import { commandOn, type NextCommand } from '../../../core/commandLine.ts';
 import { allowsEnsemble, canContinue } from '../../../core/ensemble.ts';
-import { commandFor, verbFor } from '../../../core/findings/causes.ts';
+import { commandFor, playbookFor, verbFor } from '../../../core/findings/causes.ts';
 import { isFull } from '../../../core/findings/checks/metaStore.ts';
 import { damagedDescriptors } from '../../../core/findings/checks/servers.ts';
 import type { ClusterState } from '../../../core/findings/clusterState.ts';
-import { EXPLAINED, type Finding } from '../../../core/findings/finding.ts';
+import type { Finding } from '../../../core/findings/finding.ts';
 import { isUsable, runChecks, severityOf } from '../../../core/findings/findings.ts';
 import { compareGenerations } from '../../../core/generation.ts';
 import { recoveryId, type ServerId } from '../../../core/ids.ts';
 import { byName } from '../../../core/logNames.ts';
 import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
 import type { Cluster } from '../../../engines/native/cluster.ts';
+import { listRefills } from '../../../engines/native/shortCopies.ts';
 import { hasWork } from '../../../plans/plan.ts';
 import { planAdmit } from '../../admit/index.ts';
 import { planFence } from '../../fence/index.ts';
@@ -36,6 +37,7 @@ type Helps = (cluster: Cluster, state: ClusterState, proposal: Proposal) => bool
  *   repair       Repaired descriptors give a rebuild more evidence.
  *   rebuild      The register must be correct before a new loglet is based on it.
  *   log dismiss  Backed-up entries that the log has replaced must not be restored into it.
+ *   verify       A short copy of a last loglet is completed before a seal can rely on it.
  *   seal         The operator decides where a loglet without a seal quorum ends.
  *   reconfigure  This resumes appends. It also ends a damaged last loglet, so that its copies can be repaired.
  *   repair       Copies are repaired before a backup or a verification reads them.
@@ -53,6 +55,7 @@ const ORDER: readonly (readonly [verb: string, helps: Helps, flag?: string])[] =
   ['repair', (_, state) => damagedDescriptors(state).length > 0],
   ['rebuild-metastore', canRebuild],
   ['log dismiss', (_, __, { finding }) => DISPLACED.has(finding.code)],
+  ['verify', canRefill, '--apply'],
   ['seal', always],
   ['reconfigure', canReconfigure],
   ['repair', canRepair],
@@ -92,7 +95,7 @@ export function nextStep(
       if (helps(cluster, state, proposal))
         return {
           command: forAll(proposal, proposals, (one) => helps(cluster, state, one)),
-          playbook: finding.playbook ?? EXPLAINED[finding.code].playbook ?? null,
+          playbook: playbookFor(finding),
           because: finding.code,
         };
     }
@@ -123,6 +126,10 @@ function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: 
   if (server === undefined) return false;
   const repositoryKnows = cluster.snapshots !== undefined && observation.repository === undefined;
   return hasWork(planAdmit({ observation, clusterName: cluster.name, server, repositoryKnows }));
+}
+
+function canRefill(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {
+  return finding.logletId !== undefined && listRefills(state.logs, runChecks(state)).length > 0;
 }
 
 /**

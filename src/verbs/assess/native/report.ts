@@ -125,6 +125,8 @@ function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['seg
   const { index, logletId, start, end, state, nodeset, durability, missing } = segment;
   const responders = findResponders(log, logletId);
   const later = findLaterCopies(log, logletId);
+  const short =
+    logletId === log.last?.info.logletId ? (log.short ?? []).map(({ copy }) => copy.serverId) : [];
   const { kind = 'native', sequencer } = findLoglet(log, logletId)?.descriptor ?? {};
   const margin = durability && computeMargin({ nodeset, durability }, new Set(responders));
   return {
@@ -139,9 +141,10 @@ function reportSegment(log: LogState, segment: SegmentVerdict): AssessedLog['seg
     nodeset: nodeset.map((member) => member.serverId),
     responders,
     ...(later.length > 0 && { laterCopies: later }),
+    ...(short.length > 0 && { shortCopies: short }),
     sealable: margin?.sealable ?? false,
     lossesUntilUnsealable: margin === undefined ? 0 : (margin.losses ?? null),
-    underReplicated: segment.underReplicated,
+    underReplicated: segment.underReplicated || short.length > 0,
     missing: missing.map(({ from, to }) => ({ from, to })),
   };
 }

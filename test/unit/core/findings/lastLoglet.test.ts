@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
-import { deriveState, withRefused } from '../../../../src/core/findings/clusterState.ts';
+import { deriveState, withProbes } from '../../../../src/core/findings/clusterState.ts';
 import { severityOf } from '../../../../src/core/findings/findings.ts';
-import { logletId } from '../../../../src/core/ids.ts';
+import { logletId, serverId } from '../../../../src/core/ids.ts';
 import { healthyWorld, rule, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, observing, saidAs, wrong } from './look.ts';
 
@@ -61,6 +61,11 @@ test('reports LOG_NOT_ACTIVATED only if no commit quorum can be activated, even 
   expect(wrong(world)[0]).toBe('LOG_NOT_ACTIVATED');
 });
 
+/** The probes of a cluster in which s1 reaches its peers, and the sequencer of this loglet refuses requests. */
+function refusing(loglet: string) {
+  return { refused: new Set([logletId(loglet)]), peers: new Map([[serverId('s1'), new Map()]]), short: [] };
+}
+
 describe('the sequencer of a loglet that is open on a commit quorum', () => {
   test('is reported as gone when its server is unreachable', () => {
     const world = healthyWorld({ durability: MAJORITY });
@@ -78,9 +83,7 @@ describe('the sequencer of a loglet that is open on a commit quorum', () => {
 
   test('must be replaced if it refuses appends to the loglet, even though its process is alive', () => {
     const taking = (refused: string) =>
-      withRefused(deriveState(look(healthyWorld())), new Set([logletId(refused)])).logs.map(
-        ({ last }) => last?.taking,
-      );
+      withProbes(deriveState(look(healthyWorld())), refusing(refused)).logs.map(({ last }) => last?.taking);
     expect(taking('A')).toEqual(['appends after a new sequencer']);
     expect(taking('B')).toEqual(['appends']);
   });
@@ -158,7 +161,7 @@ test('derives no state for a last loglet that is known only from a close record,
   world.reconfigure('B', { on: ['s4', 's5', 's6'] });
   world.silence('s4', 's5', 's6');
   world.register = undefined;
-  const [log] = withRefused(deriveState(look(world)), new Set([logletId('B')])).logs;
+  const [log] = withProbes(deriveState(look(world)), refusing('B')).logs;
   expect(log?.rebuilt.end?.tip.logletId).toBe('B');
   expect(log?.last).toBeUndefined();
 });
