@@ -53,6 +53,7 @@ export async function serveLogServer(
     connect: (id) => peers?.connect(id),
     random: systemRandom(),
     owner: await ownership(),
+    warn: context.reporter.warn,
     software: `vlog-dr ${context.version}`,
   });
   const { url, serverId: id, storeId } = server;

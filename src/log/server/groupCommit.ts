@@ -9,6 +9,7 @@ import { step } from './machine/machine.ts';
 import {
   type LogletRecord,
   type LogStore,
+  PartialCopyError,
   type ServerRecord,
   StoreFullError,
   type View,
@@ -58,7 +59,7 @@ export class GroupCommit {
     return this.#failure;
   }
 
-  /** A cached view of the committed state. */
+  /** A cached view of the committed state. It includes partial copies, so that their entries can be read. */
   get view(): View {
     return this.#recent;
   }
@@ -69,6 +70,7 @@ export class GroupCommit {
       this.#queue.push({
         sizeBytes: 'entries' in command ? sumBy(command.entries, ({ payload }) => payload.length) : 0,
         run: (view) => {
+          view.command = kind;
           const { reply, writes } = step(view, kind, command);
           return { writes, settle: () => resolve(reply) };
         },
@@ -172,6 +174,8 @@ function fullReply(command: Commands[CommandKind], detail: string): Replies[Comm
  * Nothing that is read from it may be sent in a reply before the batch is durable.
  */
 class Overlay implements View {
+  /** The command that is running. */
+  command: CommandKind | undefined;
   readonly #base: View;
   #server: ServerRecord | undefined;
   readonly #trims = new Map<LogId, LogTrim>();
@@ -210,7 +214,21 @@ class Overlay implements View {
   }
 
   loglet(logletId: LogletId): LogletRecord | undefined {
-    return this.#loglets.has(logletId) ? this.#loglets.get(logletId) : this.#base.loglet(logletId);
+    const record = this.#loglets.has(logletId) ? this.#loglets.get(logletId) : this.#base.loglet(logletId);
+    return record?.partial === undefined ? record : this.#revealPartial(record);
+  }
+
+  /**
+   * Only commands that do not report the tail of an open loglet may see a partial copy. `close` makes it an
+   * ordinary copy again: once the end is final, nothing depends on the copy's tail, and a repair can complete
+   * it. A closed loglet was installed, so the copy also regains the activation mark that it may have lost.
+   */
+  #revealPartial(record: LogletRecord): LogletRecord {
+    if (this.command === 'trim' || this.command === 'drop') return record;
+    const descriptor = this.command === 'close' ? this.descriptor(record.logletId) : undefined;
+    if (descriptor === undefined) throw new PartialCopyError(record);
+    const { partial: _, ...ordinary } = record;
+    return { activatedAt: descriptor.chainVersion, ...ordinary };
   }
 
   descriptor(logletId: LogletId): Descriptor | undefined {
@@ -278,7 +296,7 @@ class RecentRecords implements View {
   loglet(logletId: LogletId): LogletRecord | undefined {
     const cached = this.#loglets.get(logletId);
     if (cached !== undefined) return cached;
-    const stored = this.#store.loglet(logletId);
+    const stored = this.#read(logletId);
     if (stored !== undefined) this.#keep(stored);
     return stored;
   }
@@ -297,6 +315,15 @@ class RecentRecords implements View {
 
   entry(copy: number, position: Position): Entry | undefined {
     return this.#store.entry(copy, position);
+  }
+
+  #read(logletId: LogletId): LogletRecord | undefined {
+    try {
+      return this.#store.loglet(logletId);
+    } catch (error) {
+      if (error instanceof PartialCopyError) return error.record;
+      throw error;
+    }
   }
 
   /** Caches a record. If the cache is full, the record that was cached longest ago is evicted. */

@@ -1,6 +1,7 @@
 import type { Entry } from '../../core/chain.ts';
 import { crc32c } from '../../core/codec/common.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
+import { PortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/logletState.ts';
 import { isOwn, placeholder } from '../../core/stripes.ts';
@@ -21,6 +22,27 @@ export interface LogletRecord extends Omit<LogletState, 'descriptor' | 'checkedT
   readonly logId: LogId;
   readonly copy: number;
   readonly start: Position;
+  /**
+   * Set if the copy was open when the store lost its journal. Its entries are valid, but it may have
+   * acknowledged more of them, and it may have been activated. A partial copy is sealed and not closed.
+   */
+  readonly partial?: true;
+}
+
+/**
+ * A store throws this instead of returning the record of a partial copy. The copy therefore counts as damaged,
+ * and toward no quorum, for every caller that does not handle this error.
+ */
+export class PartialCopyError extends PortError {
+  readonly record: LogletRecord;
+
+  constructor(record: LogletRecord) {
+    super('corrupt', {
+      subject: `loglet ${record.logletId}`,
+      message: `its entries from position ${record.localTail} on, if any, were lost with the store's journal`,
+    });
+    this.record = record;
+  }
 }
 
 /** One change to the store. The changes of a batch are applied atomically. */

@@ -7,6 +7,8 @@ import { crc32c } from '../../../src/core/codec/common.ts';
 import type { Descriptor } from '../../../src/core/descriptor.ts';
 import { type LogletId, serverId } from '../../../src/core/ids.ts';
 import { HttpLogServer } from '../../../src/log/http/httpLogServer.ts';
+import { dataFile, openDatabases } from '../../../src/log/server/lmdb/open.ts';
+import { AFTER_ALL, KEYS } from '../../../src/log/server/lmdb/records.ts';
 import {
   CLUSTER,
   describeLoglet,
@@ -17,6 +19,7 @@ import {
   refusal,
   value,
 } from '../../contract/logServerWorld.ts';
+import { Rng } from '../../simulation/sim/rng.ts';
 import { CliSandbox, runCli } from '../../support/cli.ts';
 import { compileLogServer, LogServerProcess } from '../../support/logserver/process.ts';
 import { Served } from '../../support/served.ts';
@@ -135,6 +138,64 @@ test.for([12, 32])(
     expect(value(await server.client.read(last)).entries).toHaveLength(100);
   },
 );
+
+test.for([
+  { name: 'small', sizes: [200] },
+  { name: 'large', sizes: [60_000] },
+  { name: 'mixed', sizes: [200, 3_000, 20_000, 300_000] },
+])('accepts $name entries again after each trim of a full disk', async ({ name, sizes }, { skip }) => {
+  const disk = join(dir, 'disk');
+  await mkdir(disk);
+  if (!mountSmallDisk(disk, '28m')) skip();
+  let server = await LogServerProcess.start(program.file, join(disk, 'data'));
+  const logs = [];
+  for (let count = 0; count < 2; count += 1) logs.push({ ...(await openLoglet([server.client])), tail: 0n });
+  const rng = new Rng(1, name);
+  const fillUp = async (): Promise<number> => {
+    for (let bytes = 0; ; ) {
+      const log = rng.pick(logs);
+      const payload = new Uint8Array(rng.pick(sizes));
+      const length = Math.ceil(40_000 / payload.length);
+      const crc = crc32c(payload);
+      const entries = Array.from({ length }, (_, at) => ({ position: log.tail + BigInt(at), payload, crc }));
+      const answer = await server.client.store({ logletId: log.logletId, entries, knownCommitted: log.tail });
+      if (refusal(answer) === 'full') return bytes;
+      log.tail = value(answer).localTail;
+      bytes += length * payload.length;
+    }
+  };
+  const capacity = await fillUp();
+  for (let round = 0; round < 4; round += 1) {
+    expect((await server.client.status()).room).toBe('none');
+    // Trimming only one of the logs leaves the free pages scattered.
+    const trimmed = round === 1 ? logs.slice(1) : logs;
+    for (const { logId, tail } of trimmed) value(await server.client.trim(GENERATION, logId, tail));
+    let bytes = 0;
+    // The entries are deleted in the background, so the room returns in steps.
+    await expect
+      .poll(async () => {
+        bytes += await fillUp();
+        return bytes;
+      })
+      .toBeGreaterThan(capacity * (round === 1 ? 0.2 : 0.7));
+    await expect.poll(() => countGarbage(join(disk, 'data'))).toBe(0);
+    await fillUp();
+  }
+  await server.kill();
+  server = await LogServerProcess.start(program.file, join(disk, 'data'));
+  for (const { logId, logletId, tail } of logs) {
+    expect(value(only(await server.client.seal(GENERATION, [logletId]))).localTail).toBe(tail);
+    value(await server.client.trim(GENERATION, logId, tail));
+  }
+  await expect.poll(async () => (await server.client.status()).room).toBeUndefined();
+});
+
+async function countGarbage(dataDir: string): Promise<number> {
+  const { root, records } = openDatabases(dataFile(dataDir), true);
+  const count = records.getKeysCount({ start: KEYS.garbage(''), end: KEYS.garbage('') + AFTER_ALL });
+  await root.close();
+  return count;
+}
 
 test('warns about low disk space before the disk is full', async ({ skip }) => {
   const disk = join(dir, 'disk');

@@ -16,10 +16,20 @@ import {
 import { crc32c } from '../../../src/core/codec/common.ts';
 import type { LogletId } from '../../../src/core/ids.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
+import { decodeEpoch } from '../../../src/log/server/lmdb/backlog.ts';
 import { openStore, openStoreReadOnly } from '../../../src/log/server/lmdb/open.ts';
 import { LmdbLogStore } from '../../../src/log/server/lmdb/store.ts';
 import { LogServerNode } from '../../../src/log/server/node.ts';
-import { all, GENERATION, only, openLoglet, value } from '../../contract/logServerWorld.ts';
+import {
+  all,
+  closeRecord,
+  describeLoglet,
+  GENERATION,
+  only,
+  openLoglet,
+  refusal,
+  value,
+} from '../../contract/logServerWorld.ts';
 import { HttpCluster } from '../../support/logserver/httpCluster.ts';
 import { compileLogServer, LogServerProcess } from '../../support/logserver/process.ts';
 
@@ -50,11 +60,16 @@ describe('a store with a journal', () => {
   let node: LogServerNode;
   let logletId: LogletId;
   let tail: bigint;
+  let warnings: string[];
   const path = (...names: string[]) => join(cluster.dir, ...names);
   const journal = (name: string) => path(name, 'append.journal');
 
   async function open(name: string): Promise<LogServerNode> {
-    const options = await cluster.options('s1', { dataDir: path(name), owner: DEAD });
+    const options = await cluster.options('s1', {
+      dataDir: path(name),
+      owner: DEAD,
+      warn: (text) => warnings.push(text),
+    });
     return new LogServerNode({ ...options, store: await openStore(options) });
   }
 
@@ -79,6 +94,41 @@ describe('a store with a journal', () => {
   async function expectRefused(name: string): Promise<void> {
     await expect(open(name)).rejects.toMatchObject(CORRUPT);
     await expect(openStoreReadOnly(path(name), DEAD)).rejects.toMatchObject(CORRUPT);
+  }
+
+  /** The entries below `served` are served, but neither offline nor in two runs is the tail reported. */
+  async function expectPartial(name: string, served: bigint): Promise<void> {
+    const check = async (server: Pick<LogServer, 'read' | 'inventory'>) => {
+      expect(await checkedTail(server, logletId)).toBe(served);
+      const items = await all(server.inventory());
+      expect(items).toContainEqual(expect.objectContaining({ item: 'damaged', logletId }));
+      expect(items.filter(({ item }) => item === 'loglet')).toEqual([]);
+    };
+    const reader = await openStoreReadOnly(path(name), DEAD);
+    await check(reader).finally(reader.close);
+    warnings = [];
+    for (let run = 0; run < 2; run += 1) {
+      const restarted = await open(name);
+      await check(restarted);
+      expect(refusal(only(await restarted.states([logletId])))).toBe('corrupt');
+      expect(refusal(only(await restarted.seal(GENERATION, [logletId])))).toBe('corrupt');
+      const request = { logletId, entries: [anEntry(served)], knownCommitted: served };
+      await expect(restarted.store(request)).rejects.toMatchObject({ failure: 'corrupt' });
+      await restarted.stop();
+    }
+    expect(warnings).toEqual([expect.stringContaining('append.journal')]);
+  }
+
+  /** Rewrites a journal without epochs, which is how release d245e23f wrote it. */
+  async function removeEpochs(name: string): Promise<void> {
+    await edit(name, (bytes) => {
+      for (let at = SECTOR; bytes.readUIntBE(at + 10, 6) > 0; at += SECTOR) {
+        if (bytes.readUIntBE(at + 10, 6) !== at / SECTOR) continue;
+        expect(decodeEpoch(bytes.subarray(at + 20))).toBeGreaterThan(0);
+        bytes.fill(0, at + 32, at + 40);
+        bytes.writeUInt32BE(crc32c(bytes.subarray(at + 4, at + SECTOR)), at);
+      }
+    });
   }
 
   async function edit(name: string, change: (bytes: Buffer) => unknown): Promise<void> {
@@ -107,6 +157,7 @@ describe('a store with a journal', () => {
     value(await node.admit(GENERATION, (await node.status()).storeId));
     ({ logletId } = await openLoglet([node]));
     tail = 0n;
+    warnings = [];
   });
   afterEach(async () => {
     await node.stop();
@@ -214,35 +265,135 @@ describe('a store with a journal', () => {
     await store(4);
     for (const at of (await storeObserved()).changed) {
       crash(`damaged${at}`);
-      await edit(`damaged${at}`, (bytes) => bytes.writeUInt8(bytes.readUInt8(at + 5) ^ 1, at + 5));
-      await expectRefused(`damaged${at}`);
+      await edit(`damaged${at}`, (bytes) => bytes.writeUInt8(bytes.readUInt8(at + 5) ^ 3, at + 5));
+      await expectPartial(`damaged${at}`, 4n);
+      expect(await readdir(path(`damaged${at}`))).toContain('append.journal.damaged');
     }
   });
 
-  test('refuses a journal that has lost a commit before its last one', async () => {
+  test('corrects one wrong bit in a record or in the sector after the last one', async () => {
+    await store(4);
+    const { changed } = await storeObserved();
+    for (const at of [changed[0] + 1, changed[1] + 15, changed[2] + 30, changed[2] + SECTOR + 300]) {
+      crash(`flipped${at}`);
+      await edit(`flipped${at}`, (bytes) => bytes.writeUInt8(bytes.readUInt8(at) ^ 4, at));
+      await expectTail(`flipped${at}`, 5n);
+    }
+  });
+
+  test('ignores damage to the sectors that it does not need', async () => {
+    await store(5);
+    crash('copy');
+    await edit('copy', (bytes) => bytes.fill(0, 0, SECTOR));
+    await truncate(journal('copy'), 100 * SECTOR);
+    await expectTail('copy', 5n);
+  });
+
+  test('withholds the tail if the journal has lost a commit before its last one', async () => {
     await store(4);
     const { before, changed } = await storeObserved();
     await store(1);
     crash('hole');
     await edit('hole', (bytes) => changed.map((at) => before.copy(bytes, at, at, at + SECTOR)));
-    await expectRefused('hole');
+    await expectPartial('hole', 4n);
   });
 
-  test('refuses a missing, outdated or truncated journal, and opens once the right one is back', async () => {
+  test('withholds the tail if the journal is missing, outdated or truncated', async () => {
     await store(3);
     crash('earlier');
     await store(3);
-    await openLoglet([node]);
+    value(await node.pledge(GENERATION));
+    await store(3);
+    for (const name of ['missing', 'outdated', 'truncated']) crash(name);
+    await rm(journal('missing'));
+    await cp(journal('earlier'), journal('outdated'));
+    await truncate(journal('truncated'), 21 * SECTOR);
+    await expectPartial('missing', 6n);
+    await expectPartial('outdated', 6n);
+    await expectPartial('truncated', 7n);
+  });
+
+  test('keeps sealed copies without the journal, and repairs a partial copy once it is closed', async () => {
+    await store(3);
+    const sealed = await openLoglet([node]);
+    value(await node.store({ logletId: sealed.logletId, entries: [anEntry(0n)], knownCommitted: 1n }));
+    const before = value(only(await node.seal(GENERATION, [sealed.logletId])));
+    // The journal also holds the activation of this loglet.
+    const empty = await openLoglet([node]);
+    await store(2);
+    crash('copy');
+    await rm(journal('copy'));
+    const restarted = await open('copy');
+    onTestFinished(() => restarted.stop());
+    expect(value(only(await restarted.states([sealed.logletId])))).toEqual(before);
+    expect(refusal(only(await restarted.states([empty.logletId])))).toBe('corrupt');
+    const successor = await describeLoglet([restarted]);
+    const closed = value(await restarted.close(GENERATION, empty.logletId, closeRecord(0n, successor)));
+    expect(closed.activatedAt).toBe(1);
+
+    const missing = [anEntry(3n), anEntry(4n)];
+    await expect(restarted.repair(GENERATION, logletId, missing)).rejects.toThrow('journal');
+    value(await restarted.close(GENERATION, logletId, closeRecord(5n, successor)));
+    const repaired = value(await restarted.repair(GENERATION, logletId, missing));
+    expect(repaired).toMatchObject({ localTail: 5n, tailAtSeal: 3n });
+    expect(repaired).not.toHaveProperty('partial');
+    expect(await checkedTail(restarted, logletId)).toBe(5n);
+  });
+
+  test('trims and drops a partial copy', async () => {
+    const { logId } = value(only(await node.states([logletId]))).descriptor;
+    await store(3);
+    value(await node.pledge(GENERATION));
+    await store(1);
+    crash('copy');
+    await rm(journal('copy'));
+    const restarted = await open('copy');
+    onTestFinished(() => restarted.stop());
+    value(await restarted.trim(GENERATION, logId, 2n));
+    expect(refusal(await restarted.read({ logletId, from: 1n, to: 2n }))).toBe('trimmed');
+    expect(refusal(only(await restarted.states([logletId])))).toBe('corrupt');
+    value(await restarted.drop(GENERATION, logletId));
+    expect(refusal(only(await restarted.states([logletId])))).toBe('notProvisioned');
+  });
+
+  test('refuses a journal that was written after a commit that the data file lacks', async () => {
+    crash('idle');
+    await store(3);
+    crash('busy');
+    // Only the epoch shows that the data files lack this commit.
+    value(await node.pledge(GENERATION));
+    await store(3);
+    for (const name of ['idle', 'busy']) {
+      await cp(journal('live'), journal(name));
+      await expectRefused(name);
+      await expectRefused(name);
+    }
+  });
+
+  test('replays a journal without epochs only if it continues the data file', async () => {
+    await store(3);
+    crash('before');
+    await store(1, 900_000);
+    await store(3);
+    crash('between');
+    ({ logletId } = await openLoglet([node]));
+    tail = 0n;
+    await store(3);
+    crash('after');
+    await removeEpochs('after');
+    for (const name of ['before', 'between']) {
+      await cp(journal('after'), journal(name));
+      await expectRefused(name);
+    }
+    await expectTail('after', 3n);
+  });
+
+  test('formats a directory that holds only the journal of a lost store', async () => {
     await store(3);
     crash('copy');
-    await truncate(journal('copy'), 100 * SECTOR);
-    await expectRefused('copy');
-    await rm(journal('copy'));
-    await expectRefused('copy');
-    await cp(journal('earlier'), journal('copy'));
-    await expectRefused('copy');
-    await cp(journal('live'), journal('copy'));
-    await expectTail('copy', 9n);
+    await rm(path('copy', 'data.mdb'));
+    await (await open('copy')).stop();
+    expect(await readdir(path('copy'))).not.toContain('append.journal');
   });
 
   test('does not need its journal while it is idle, and uses it again afterwards', async () => {

@@ -6,7 +6,8 @@ import { spanAt } from '../../../src/core/archive.ts';
 import { clusterId, serverId } from '../../../src/core/ids.ts';
 import { dataFile, openDatabases, openStoreReadOnly, owner } from '../../../src/log/server/lmdb/open.ts';
 import { entryKey, KEYS, LmdbView } from '../../../src/log/server/lmdb/records.ts';
-import { LmdbLogStore, Reserve } from '../../../src/log/server/lmdb/store.ts';
+import { Reserve } from '../../../src/log/server/lmdb/reserve.ts';
+import { LmdbLogStore } from '../../../src/log/server/lmdb/store.ts';
 import { startLogServer } from '../../../src/log/server/server.ts';
 import { parseAccess } from '../../../src/log/serving/access.ts';
 import { all, entries, GENERATION, openLoglet, random, texts, value } from '../../contract/logServerWorld.ts';
@@ -98,6 +99,23 @@ test('detects flipped bits on disk: withholds a corrupt entry and reports a corr
   expect(value(await again.read({ logletId, from: 0n, to: 3n })).entries).toHaveLength(3);
 });
 
+test('withholds an intact entry that is stored at the wrong position, until it is repaired', async () => {
+  const server = await cluster.startAdmitted('s1');
+  const { logletId } = await openLoglet([server]);
+  value(await server.store({ logletId, entries: entries(0n, 3n), knownCommitted: 3n }));
+  await cluster.stop('s1');
+  const databases = openDatabases(dataFile(join(cluster.dir, 's1')), false);
+  databases.entries.putSync(entryKey(1, 1n), databases.entries.getBinary(entryKey(1, 2n)) as Buffer);
+  await databases.root.close();
+  const again = await cluster.start('s1');
+  expect(await again.read({ logletId, from: 1n, to: 3n })).toMatchObject({ refusal: { code: 'corrupt' } });
+  await again.seal(GENERATION, [logletId]);
+  value(await again.repair(GENERATION, logletId, entries(1n, 2n)));
+  expect(texts(value(await again.read({ logletId, from: 0n, to: 3n })).entries)).toEqual(
+    texts(entries(0n, 3n)),
+  );
+});
+
 test('deletes the entries of a dropped loglet, even across a restart', async () => {
   const server = await cluster.startAdmitted('s1');
   const { logletId } = await openLoglet([server]);
@@ -114,6 +132,7 @@ test('deletes the entries of a dropped loglet, even across a restart', async () 
     databases.root.close(),
   );
   await expect.poll(() => databases.entries.getCount()).toBe(10);
+  expect(databases.checksums?.getCount()).toBe(1);
   await store.close();
 });
 

@@ -3,7 +3,7 @@ import { toDataView } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogletRecord, Write } from '../store.ts';
-import { JOURNAL_BYTES, type JournalMark, readJournal } from './journalFile.ts';
+import { JOURNAL_BYTES } from './journalFile.ts';
 import { decodeEntry, decodeRecord, encodeRecord, logletRecordSchema } from './records.ts';
 
 /**
@@ -11,19 +11,20 @@ import { decodeEntry, decodeRecord, encodeRecord, logletRecordSchema } from './r
  *
  *   write    u32 length of the value · u64 copy · u64 position · value
  *
- * Integers are big-endian. For a loglet's record, the copy and the position are zero.
+ * Integers are big-endian. For a loglet's record, the copy is zero, and the position is the store's epoch. The
+ * loglets' records come first, so that the first sector of a journal record shows the epoch.
  */
 export type JournalWrite = Extract<Write, { write: 'entry' | 'loglet' }>;
 
-/** `copy` is the offset of the number's low 48 bits. */
-const AT = { key: 4, copy: 6, position: 12, value: 20, payload: 24 } as const;
+/** `copy` and `epoch` are the offsets of the numbers' low 48 bits. */
+const AT = { key: 4, copy: 6, position: 12, epoch: 14, value: 20, payload: 24 } as const;
 
 export interface Commit {
   readonly bytes: Buffer;
   readonly loglets: readonly LogletRecord[];
 }
 
-export function encodeCommit(writes: readonly JournalWrite[]): Commit {
+export function encodeCommit(writes: readonly JournalWrite[], epoch: number): Commit {
   const entries = writes.filter((write) => write.write === 'entry');
   const loglets = writes.filter((write) => write.write === 'loglet').map(({ record }) => record);
   const values = loglets.map(encodeRecord);
@@ -33,6 +34,12 @@ export function encodeCommit(writes: readonly JournalWrite[]): Commit {
   ).fill(0);
   const view = toDataView(bytes);
   let at = 0;
+  for (const value of values) {
+    bytes.writeUInt32BE(value.length, at);
+    bytes.writeUIntBE(epoch, at + AT.epoch, 6);
+    bytes.set(value, at + AT.value);
+    at = findEnd(bytes, at);
+  }
   for (const { copy, entry } of entries) {
     bytes.writeUInt32BE(AT.payload - AT.value + entry.payload.length, at);
     bytes.writeUIntBE(copy, at + AT.copy, 6);
@@ -41,15 +48,15 @@ export function encodeCommit(writes: readonly JournalWrite[]): Commit {
     bytes.set(entry.payload, at + AT.payload);
     at = findEnd(bytes, at);
   }
-  for (const value of values) {
-    bytes.writeUInt32BE(value.length, at);
-    bytes.set(value, at + AT.value);
-    at = findEnd(bytes, at);
-  }
   return { bytes, loglets };
 }
 
-function decodeCommit(bytes: Buffer): Commit {
+/** Reads the epoch from the beginning of a record. Release d245e23f wrote none, which reads as 0. */
+export function decodeEpoch(bytes: Buffer): number {
+  return readCopy(bytes, 0) === 0 ? Number(bytes.readBigUInt64BE(AT.position)) : 0;
+}
+
+export function decodeCommit(bytes: Buffer): Commit {
   const loglets: LogletRecord[] = [];
   for (let at = 0; at < bytes.length; at = findEnd(bytes, at))
     if (readCopy(bytes, at) === 0)
@@ -82,14 +89,6 @@ export class Backlog {
   readonly #loglets = new Map<LogletId, LogletRecord>();
   /** The offsets of each copy's entries. Their positions ascend, because an open copy only grows. */
   readonly #offsets = new Map<number, number[]>();
-
-  /** Loads the backlog of a process that ended without its last checkpoint. Without a mark, it is empty. */
-  static read(dataDir: string, mark: JournalMark | undefined): Backlog {
-    const backlog = new Backlog();
-    if (mark !== undefined)
-      for (const record of readJournal(dataDir, mark)) backlog.add(decodeCommit(record));
-    return backlog;
-  }
 
   get entryCount(): number {
     return this.#entryCount;

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { constants, readFileSync, write } from 'node:fs';
-import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { type FileHandle, open, rename, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32c } from '../../../core/codec/common.ts';
@@ -45,13 +45,18 @@ export function countSectors(recordBytes: number): number {
   return Math.max(1, Math.ceil(recordBytes / DATA_BYTES));
 }
 
-function journalPath(dataDir: string): string {
+export function journalPath(dataDir: string): string {
   return join(dataDir, 'append.journal');
 }
 
-/** Ignores failures, because a journal that no mark names is never read. */
+/** Ignores failures, because a journal that no mark names is never replayed. */
 export async function removeJournal(dataDir: string): Promise<void> {
   await succeeds(unlink(journalPath(dataDir)));
+}
+
+/** Moves a damaged journal out of the way. It is not deleted, because some of its records may be intact. */
+export async function setJournalAside(dataDir: string): Promise<void> {
+  await succeeds(rename(journalPath(dataDir), `${journalPath(dataDir)}.damaged`));
 }
 
 /** Writes the journal of one process. The caller must not let it overwrite the sector before the mark. */
@@ -124,53 +129,91 @@ function toSectors(id: number, start: number, record: Buffer): Buffer {
   return sectors;
 }
 
-/**
- * Returns the complete records from the mark on. Throws if an acknowledged record may be missing, because a
- * store that reported too low a tail could make a seal cut off acknowledged entries.
- */
-export function readJournal(dataDir: string, { id, from }: JournalMark): Buffer[] {
-  const path = journalPath(dataDir);
-  const file = readWhole(path);
-  const sectorAt = (sector: number): Buffer =>
-    file.subarray(toOffset(sector), toOffset(sector) + SECTOR_BYTES);
-  const heads = Array.from({ length: SECTORS }, (_, sector) => decodeHead(sectorAt(sector)));
-  const headAt = (sector: number): Head => {
-    const head = heads[sector % SECTORS];
-    if (head === undefined) throw new Error(`${path} is damaged at byte ${toOffset(sector)}`);
-    if (head.id !== id) throw new Error(`${path} belongs to another store or to another run of this server`);
-    return head;
-  };
-  const previous = headAt(from - 1);
-  if (previous.start + countSectors(previous.length) !== from)
-    throw new Error(`${path} and data.mdb were copied at different times`);
-  const records: Buffer[] = [];
-  let next = from;
-  while (headAt(next).start === next) {
-    const { start, length } = headAt(next);
-    const sectors = Array.from({ length: countSectors(length) }, (_, index) => start + index);
-    if (sectors.some((sector) => headAt(sector).start !== start)) break;
-    const parts = sectors.map((sector) => sectorAt(sector).subarray(HEAD_BYTES));
-    records.push(Buffer.concat(parts, length));
-    next += sectors.length;
-  }
-  // A record is written only after the previous one is durable, so only the last can be incomplete.
-  if (heads.some((head) => head !== undefined && head.start > next))
-    throw new Error(`${path} has lost the record at byte ${toOffset(next)}`);
-  return records;
+/** The records from a mark on, up to the first that is incomplete or unreadable. */
+export interface Replay {
+  readonly records: readonly Buffer[];
+  /** Set if acknowledged records may follow that cannot be read. It completes the sentence "The journal …". */
+  readonly damage?: string;
 }
 
-function readWhole(path: string): Buffer {
-  try {
-    const file = readFileSync(path);
-    if (file.length !== JOURNAL_BYTES)
-      throw new Error(`${path} has ${file.length} bytes instead of ${JOURNAL_BYTES}`);
-    return file;
-  } catch (error) {
-    if (!isFileError(error, 'ENOENT')) throw error;
-    throw new Error(
-      `${path}, which holds the newest entries, is missing. A copy of the store must include it`,
-    );
+/** The contents of a journal file, which may be damaged, truncated or missing. */
+export class JournalReader {
+  readonly #file = Buffer.alloc(JOURNAL_BYTES);
+  readonly #heads: (Head | undefined)[];
+  readonly #unreadable: string | undefined;
+
+  /** Throws if the file may be intact although it cannot be read now, for example without permission. */
+  constructor(dataDir: string) {
+    try {
+      readFileSync(journalPath(dataDir)).copy(this.#file);
+    } catch (error) {
+      if (!isFileError(error, 'ENOENT', 'EISDIR', 'EIO')) throw error;
+      this.#unreadable = error.code === 'ENOENT' ? 'is missing' : `cannot be read (${error.code})`;
+    }
+    const length = this.#unreadable === undefined ? SECTORS : 0;
+    this.#heads = Array.from({ length }, (_, sector) => decodeHead(this.#sectorAt(sector)));
   }
+
+  /** The beginning of every record whose first sector is intact, whichever journal it belongs to. */
+  *beginnings(): Iterable<{ readonly id: number; readonly start: number; readonly bytes: Buffer }> {
+    for (const [index, head] of this.#heads.entries())
+      if (head !== undefined && head.length > 0 && head.start % SECTORS === index)
+        yield { id: head.id, start: head.start, bytes: this.#sectorAt(index).subarray(HEAD_BYTES) };
+  }
+
+  replay({ id, from }: JournalMark): Replay {
+    const records: Buffer[] = [];
+    const damaged = (damage: string): Replay => ({ records, damage });
+    if (this.#unreadable !== undefined) return damaged(this.#unreadable);
+    let next = from;
+    for (;;) {
+      const first = this.#headAt(next);
+      if (first === undefined) return damaged(`is damaged at byte ${toOffset(next)}`);
+      if (first.id !== id) return damaged('belongs to another store or to another run of this server');
+      if (first.start !== next) break;
+      const sectors = Array.from({ length: countSectors(first.length) }, (_, index) => next + index);
+      const broken = sectors.find((sector) => this.#headAt(sector)?.id !== id);
+      if (broken !== undefined) return damaged(`is damaged at byte ${toOffset(broken)}`);
+      if (sectors.some((sector) => this.#headAt(sector)?.start !== next)) break;
+      const parts = sectors.map((sector) => this.#sectorAt(sector).subarray(HEAD_BYTES));
+      records.push(Buffer.concat(parts, first.length));
+      next += sectors.length;
+    }
+    // A record is written only after the previous one is durable, so only the last can be incomplete.
+    if (this.#heads.some((head) => head !== undefined && head.start > next))
+      return damaged(`has lost the record at byte ${toOffset(next)}`);
+    if (records.length > 0) return { records };
+    // Without a record at the mark, only the record before it shows that the journal ever reached the mark.
+    const previous = this.#headAt(from - 1);
+    if (previous?.id !== id) return damaged(`is damaged at byte ${toOffset(from - 1)}`);
+    if (previous.start + countSectors(previous.length) !== from) return damaged('is older than data.mdb');
+    return { records };
+  }
+
+  #sectorAt(sector: number): Buffer {
+    return this.#file.subarray(toOffset(sector), toOffset(sector) + SECTOR_BYTES);
+  }
+
+  #headAt(sector: number): Head | undefined {
+    this.#heads[sector % SECTORS] ??= correctOneBit(this.#sectorAt(sector));
+    return this.#heads[sector % SECTORS];
+  }
+}
+
+/**
+ * Restores a sector in which one bit is wrong. Two valid sectors differ in at least six bits, so damage to
+ * two, three or four bits is never mistaken for this case. Arbitrary damage is, once in a million times.
+ */
+function correctOneBit(sector: Buffer): Head | undefined {
+  const flip = (bit: number): number =>
+    sector.writeUInt8(sector.readUInt8(bit >> 3) ^ (1 << (bit & 7)), bit >> 3);
+  for (let bit = 0; bit < SECTOR_BYTES * 8; bit += 1) {
+    flip(bit);
+    const head = decodeHead(sector);
+    if (head !== undefined) return head;
+    flip(bit);
+  }
+  return undefined;
 }
 
 function decodeHead(sector: Buffer): Head | undefined {

@@ -7,10 +7,19 @@ import { Semaphore } from '../../../system/concurrency.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import type { LogletRecord, Write } from '../store.ts';
 import { Backlog, encodeCommit, type JournalWrite } from './backlog.ts';
-import { countSectors, type JournalMark, JournalWriter, removeJournal, SECTORS } from './journalFile.ts';
-import { readOwner } from './owner.ts';
+import {
+  countSectors,
+  type JournalMark,
+  JournalWriter,
+  removeJournal,
+  SECTORS,
+  setJournalAside,
+} from './journalFile.ts';
+import { readEpoch, readOwner } from './owner.ts';
 import type { Databases } from './records.ts';
-import { estimateBytes, LmdbLogStore, type Reserve } from './store.ts';
+import type { Recovered } from './recovery.ts';
+import { addNeeds, estimateNeed, type Need, NO_NEED, type Reserve } from './reserve.ts';
+import { LmdbLogStore } from './store.ts';
 
 /** For a larger commit, writing the entries twice costs more than LMDB's second flush. */
 const JOURNALED = { payloadBytes: 64 * 1024, writes: 512 };
@@ -27,7 +36,7 @@ interface JournaledOptions {
 
 /** A checkpoint in progress, which applies the older backlog and moves the mark past it. */
 interface Checkpoint {
-  readonly roomBytes: number;
+  readonly need: Need;
   readonly mark: JournalMark | undefined;
   readonly done: Promise<void>;
 }
@@ -38,7 +47,8 @@ interface Checkpoint {
  *   1. A small commit to open copies is written to the journal, and is then readable from the backlog.
  *   2. A checkpoint copies the backlog to LMDB and then moves the mark, while appends continue.
  *   3. Any other commit, such as a seal or a fence, is part of a checkpoint. It is therefore never durable
- *      without the appends before it, and no journal record from before it is ever replayed over it.
+ *      without the appends before it, and no journal record from before it is ever replayed over it. It
+ *      also starts a new epoch, so that no journal record from after it is ever replayed without it.
  *
  * The journal is written only while LMDB holds a mark. An idle or closed store has none, so its LMDB file is
  * complete by itself.
@@ -51,11 +61,12 @@ export class JournaledStore extends LmdbLogStore {
   #mayCreateJournal = true;
   /** The mark that is durable in LMDB. */
   #mark: JournalMark | undefined;
+  #epoch = 0;
   #backlog = new Backlog();
   /** The backlog that the checkpoint applies. It is empty between checkpoints. */
   #older = new Backlog();
   /** The room in the LMDB file that is promised to the backlog. */
-  #roomBytes = 0;
+  #promised = NO_NEED;
   /** A checkpoint that fails stays here, so that its entries remain readable. */
   #checkpoint: Checkpoint | undefined;
   #failure: unknown;
@@ -68,15 +79,17 @@ export class JournaledStore extends LmdbLogStore {
   }
 
   /** Applies the backlog of the previous process. This must precede any other use of the store. */
-  async recover(backlog: Backlog): Promise<void> {
+  async recover({ backlog, damage }: Recovered): Promise<void> {
     this.#backlog = backlog;
     this.#mark = readOwner(this.databases).journal;
+    this.#epoch = readEpoch(this.databases);
     await this.#clearMark();
+    if (damage !== undefined) await setJournalAside(this.#options.dataDir);
     await removeJournal(this.#options.dataDir);
   }
 
-  override loglet(logletId: LogletId): LogletRecord | undefined {
-    return this.#backlog.loglet(logletId) ?? this.#unapplied(logletId) ?? super.loglet(logletId);
+  override storedLoglet(logletId: LogletId): LogletRecord | undefined {
+    return this.#backlog.loglet(logletId) ?? this.#unapplied(logletId) ?? super.storedLoglet(logletId);
   }
 
   override entry(copy: number, position: Position): Entry | undefined {
@@ -98,35 +111,35 @@ export class JournaledStore extends LmdbLogStore {
   override commit(writes: readonly Write[]): Promise<void> {
     return this.#turn.take(async () => {
       if (this.#failure !== undefined) throw this.#failure;
-      const roomBytes = estimateBytes(writes);
+      const need = estimateNeed(writes);
       const isSmall = isJournaled(writes);
-      if (roomBytes > 0) await this.#promiseRoom(roomBytes, isSmall);
+      if (need.bytes > 0) await this.#promiseRoom(need, isSmall);
       this.#wasUsed ||= isSmall;
-      if (isSmall && (await this.#append(writes, roomBytes))) return;
+      if (isSmall && (await this.#append(writes, need))) return;
       await this.#checkpoint?.done;
-      const needsMark = this.#mark !== undefined || (isSmall && roomBytes > 0);
+      const needsMark = this.#mark !== undefined || (isSmall && need.bytes > 0);
       await this.#startCheckpoint(needsMark ? (await this.#openJournal())?.end : undefined, writes);
     });
   }
 
   /** Makes room in the LMDB file now, because a checkpoint cannot refuse entries that were acknowledged. */
-  async #promiseRoom(bytes: number, isSmall: boolean): Promise<void> {
-    const promised = this.#roomBytes + (this.#checkpoint?.roomBytes ?? 0);
-    if ((promised > 0 || isSmall) && this.tryMakeRoom(promised + bytes)) return;
+  async #promiseRoom(need: Need, isSmall: boolean): Promise<void> {
+    const promised = addNeeds(this.#promised, this.#checkpoint?.need ?? NO_NEED);
+    if ((promised.bytes > 0 || isSmall) && this.tryMakeRoom(addNeeds(promised, need))) return;
     // The estimate for the backlog is generous, so the entries may fit once it has been applied.
-    if (promised > 0) await this.#clearMark();
-    this.makeRoom(bytes);
+    if (promised.bytes > 0) await this.#clearMark();
+    this.makeRoom(need);
   }
 
   /** Returns false, and writes nothing, if the journal is not in use or has no room. */
-  async #append(writes: readonly JournalWrite[], roomBytes: number): Promise<boolean> {
+  async #append(writes: readonly JournalWrite[], need: Need): Promise<boolean> {
     const journal = this.#journal;
     if (journal === undefined || this.#mark === undefined) return false;
-    const commit = encodeCommit(writes);
+    const commit = encodeCommit(writes, this.#epoch);
     if (journal.end.from + countSectors(commit.bytes.length) - this.#mark.from >= SECTORS) return false;
     await journal.append(commit.bytes);
     this.#backlog.add(commit);
-    this.#roomBytes += roomBytes;
+    this.#promised = addNeeds(this.#promised, need);
     const isDue =
       journal.end.from - this.#mark.from >= this.#dueAt.sectors ||
       this.#backlog.entryCount >= this.#dueAt.entries;
@@ -145,10 +158,11 @@ export class JournaledStore extends LmdbLogStore {
 
   /** The caller must hold the turn, and no other checkpoint may be in progress. */
   #startCheckpoint(mark: JournalMark | undefined, writes: readonly Write[]): Promise<void> {
-    const owner = { owner: this.#options.owner, journal: mark };
+    const owner = mark?.from === this.#mark?.from ? undefined : { owner: this.#options.owner, journal: mark };
+    const epoch = mark !== undefined && writes.length > 0 ? this.#epoch + 1 : undefined;
+    this.#epoch = epoch ?? this.#epoch;
     [this.#older, this.#backlog] = [this.#backlog, this.#older];
-    const apply = (): Promise<void> =>
-      this.apply(writes, this.#older, mark?.from === this.#mark?.from ? undefined : owner);
+    const apply = (): Promise<void> => this.apply(writes, { backlog: this.#older, owner, epoch });
     // The append that has started a checkpoint is answered first.
     const applied = writes.length === 0 ? nextTurn().then(apply) : apply();
     const done = applied.then(() => {
@@ -159,8 +173,8 @@ export class JournaledStore extends LmdbLogStore {
     done.catch((error: unknown) => {
       this.#failure = error;
     });
-    this.#checkpoint = { roomBytes: this.#roomBytes, mark, done };
-    this.#roomBytes = 0;
+    this.#checkpoint = { need: this.#promised, mark, done };
+    this.#promised = NO_NEED;
     this.#dueAt = drawCheckpointSize();
     return done;
   }
@@ -197,10 +211,14 @@ function drawCheckpointSize(): typeof CHECKPOINT {
   return { entries: factor * CHECKPOINT.entries, sectors: factor * CHECKPOINT.sectors };
 }
 
-/** A new copy comes with its descriptor, so a journaled commit never changes which loglets LMDB lists. */
+/**
+ * A new copy comes with its descriptor, so a journaled commit never changes which loglets LMDB lists. The commit
+ * must include a loglet's record, which carries the epoch.
+ */
 function isJournaled(writes: readonly Write[]): writes is readonly JournalWrite[] {
   return (
     writes.length <= JOURNALED.writes &&
+    writes.some((write) => write.write === 'loglet') &&
     writes.every((write) => write.write === 'entry' || (write.write === 'loglet' && !write.record.sealed)) &&
     sumBy(writes, (write) => (write.write === 'entry' ? write.entry.payload.length : 0)) <=
       JOURNALED.payloadBytes

@@ -1,10 +1,10 @@
-import { appendFileSync, closeSync, existsSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs';
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { chmod, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { open } from 'lmdb';
+import { open, type RootDatabase } from 'lmdb';
 import type { Entry } from '../../../core/chain.ts';
-import { DrError, messageOf, UnknownVersion } from '../../../core/errors.ts';
+import { DrError } from '../../../core/errors.ts';
 import {
   type ClusterId,
   incarnation,
@@ -15,16 +15,20 @@ import {
   storeId,
 } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
-import { makeDirectory } from '../../../system/durableFile.ts';
+import { makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
 import type { Random } from '../../../system/ports.ts';
-import { identifySelf, isAlive, type ProcessIdentity } from '../../../system/processes.ts';
+import { identifySelf } from '../../../system/processes.ts';
 import type { InventoryItem, LogServer } from '../../logServer.ts';
 import { listInventory } from '../inventory.ts';
 import { type ReadRequest, read } from '../machine/read.ts';
-import type { LogletRecord, LogStore, ServerRecord } from '../store.ts';
-import { Backlog } from './backlog.ts';
+import type { LogletRecord, LogStore, ServerRecord, View } from '../store.ts';
+import type { Backlog } from './backlog.ts';
+import { locked, unformatted, unusable, wrongStore } from './errors.ts';
 import { JournaledStore } from './journaledStore.ts';
+import { journalPath, removeJournal } from './journalFile.ts';
+import { isOwnerAlive, listReaders, type Ownership } from './lock.ts';
 import { readOwner, swapOwner } from './owner.ts';
+import { assertLmdb, readCommit } from './pages.ts';
 import {
   assertKnownRecords,
   type Databases,
@@ -34,17 +38,9 @@ import {
   LmdbView,
   serverRecordSchema,
 } from './records.ts';
-import { type LmdbLogStore, Reserve } from './store.ts';
-
-/**
- * Identifies the process that owns a store. The owner string is opaque to everything but this interface's
- * implementation.
- */
-export interface Ownership {
-  /** Identifies this process uniquely, even against a later process with the same pid. */
-  readonly self: string;
-  isAlive(owner: string): Promise<boolean>;
-}
+import { recoverJournal } from './recovery.ts';
+import { Reserve } from './reserve.ts';
+import type { LmdbLogStore } from './store.ts';
 
 export interface StoreOptions {
   readonly dataDir: string;
@@ -56,6 +52,8 @@ export interface StoreOptions {
   readonly format: boolean;
   readonly owner: Ownership;
   readonly random: Random;
+  /** Receives a warning if the store opens without some of its data. */
+  readonly warn?: (message: string) => void;
 }
 
 /** The size of the virtual memory map. The file itself grows as needed. */
@@ -84,10 +82,10 @@ export function dataFile(dataDir: string): string {
   return join(dataDir, 'data.mdb');
 }
 
-export function openDatabases(path: string, readOnly: boolean): Databases {
+function openRoot(path: string, readOnly: boolean): RootDatabase<Buffer, string> {
   assertLmdb(path);
   assertAddressSpace();
-  const root = open<Buffer, string>({
+  return open<Buffer, string>({
     path,
     noSubdir: true,
     encoding: 'binary',
@@ -98,10 +96,16 @@ export function openDatabases(path: string, readOnly: boolean): Databases {
     eventTurnBatching: false,
     ...(readOnly && { readOnly }),
   });
+}
+
+export function openDatabases(path: string, readOnly: boolean): Databases {
+  const root = openRoot(path, readOnly);
+  const binary = { encoding: 'binary', keyEncoding: 'binary' } as const;
   return {
     root,
     records: root.openDB<Buffer, string>({ name: 'records', encoding: 'binary' }),
-    entries: root.openDB<Buffer, Buffer>({ name: 'entries', encoding: 'binary', keyEncoding: 'binary' }),
+    entries: root.openDB<Buffer, Buffer>({ name: 'entries', ...binary }),
+    checksums: root.openDB<Buffer, Buffer>({ name: 'checksums', ...binary }),
   };
 }
 
@@ -137,10 +141,16 @@ async function opened(databases: Databases, path: string, options: StoreOptions)
   let store: JournaledStore | undefined;
   try {
     assertKnownRecords(databases);
-    identify(databases, options);
-    const backlog = Backlog.read(dataDir, readOwner(databases).journal);
+    await identify(databases, options);
+    const recovered = recoverJournal(databases, dataDir);
     store = new JournaledStore(databases, { dataDir, owner: self, reserve: new Reserve(path), release });
-    await store.recover(backlog);
+    await store.recover(recovered);
+    if (recovered.damage !== undefined)
+      options.warn?.(
+        `${journalPath(dataDir)} ${recovered.damage}, so the newest entries of the open loglets may be missing. ` +
+          'The server serves all other entries, but does not count toward a quorum of those loglets. ' +
+          'Run `vlog-dr assess` to see how to repair them.',
+      );
     return store;
   } catch (error) {
     await (store?.close() ?? release());
@@ -149,28 +159,40 @@ async function opened(databases: Databases, path: string, options: StoreOptions)
 }
 
 /**
- *   1. Read the store's owner.
- *   2. If that process is alive, refuse.
- *   3. In one write transaction, become the owner if the owner is still the one that was found dead.
+ *   1. Read the store's owner, and list the processes that have the store open.
+ *   2. If the owner is alive, refuse.
+ *   3. Join that list, by reading.
+ *   4. In one write transaction, become the owner if the owner is still the one that was found dead.
  *
- * LMDB allows one writer at a time, so two processes that start together cannot both pass step 3.
+ * LMDB allows one writer at a time, so two processes that start together cannot both pass step 4.
  */
 async function takeOwnership(databases: Databases, options: StoreOptions): Promise<void> {
-  const { owner: holder } = readOwner(databases);
-  if (holder !== undefined && (await options.owner.isAlive(holder))) throw locked(options.dataDir);
-  if (!swapOwner(databases, holder, options.owner.self)) throw locked(options.dataDir);
+  const { root } = databases;
+  const { dataDir, owner } = options;
+  // Reading inside a write transaction does not add this process to the list.
+  const { holder, readers } = root.transactionSync(() => ({
+    holder: readOwner(databases).owner,
+    readers: listReaders(root),
+  }));
+  if (holder !== undefined && (await owner.isAlive(holder, { path: dataFile(dataDir), readers })))
+    throw locked(dataDir);
+  readOwner(databases);
+  if (!swapOwner(databases, holder, owner.self)) throw locked(dataDir);
 }
 
 /**
  * Checks that the store belongs to this server and cluster, or formats it if it is new and `format` is set.
  */
-function identify({ root, records }: Databases, options: StoreOptions): void {
+async function identify({ root, records }: Databases, options: StoreOptions): Promise<void> {
   const stored = records.getBinary(KEYS.server);
   const { serverId, clusterId, location, dataDir } = options;
   const write = (record: ServerRecord): void =>
     root.transactionSync(() => void records.putSync(KEYS.server, encodeServer(record)));
   if (stored === undefined) {
     if (!options.format) throw unformatted(dataDir);
+    // The journal of a previous store in this directory would look newer than the new store.
+    await removeJournal(dataDir);
+    await syncDirectory(dataDir);
     const record = { serverId, clusterId, location, storeId: storeId(options.random.uuid()) };
     write({ ...record, retired: false, pledged: 0, nextCopy: 1 });
     return;
@@ -179,114 +201,6 @@ function identify({ root, records }: Databases, options: StoreOptions): void {
   if (held.serverId !== serverId || held.clusterId !== clusterId) throw wrongStore(dataDir, held, options);
   const { format: _, ...record } = held;
   if (held.location !== location) write({ ...record, location });
-}
-
-function unformatted(dataDir: string): DrError {
-  return new DrError('E_STORE_UNFORMATTED', {
-    message:
-      `There is no formatted store in ${dataDir}; nothing was written. ` +
-      'If a disk was replaced, the new one must be formatted and admitted.',
-    hint:
-      'Check the directory. For a new store, start the server with `--format` once, ' +
-      'and then run `vlog-dr assess` to see how to admit it.',
-    context: { dataDir },
-  });
-}
-
-export function locked(dataDir: string): DrError {
-  return new DrError('E_STORE_LOCKED', {
-    message: `A running process has locked the store in ${dataDir}. The store was not changed.`,
-    context: { dataDir },
-  });
-}
-
-function wrongStore(dataDir: string, held: ServerRecord, wanted: StoreOptions): DrError {
-  return new DrError('E_WRONG_STORE', {
-    message:
-      `The store in ${dataDir} belongs to server ${held.serverId} of cluster ${held.clusterId}, ` +
-      `not to server ${wanted.serverId} of cluster ${wanted.clusterId}. It was not changed.`,
-    context: { dataDir, serverId: held.serverId, clusterId: held.clusterId },
-  });
-}
-
-/**
- * Converts a failure to open a store into a `DrError`: a newer format, a file system error, or corrupt data.
- */
-export function unusable(dataDir: string, cause: unknown): DrError {
-  const message = messageOf(cause);
-  if (cause instanceof UnknownVersion)
-    return new DrError('E_UNKNOWN_VERSION', {
-      message:
-        `The store in ${dataDir} was written by a newer version of vlog-dr (${cause.subject}). ` +
-        'Its data was not changed.',
-      context: { dataDir },
-      cause,
-    });
-  if (cause instanceof Error && 'syscall' in cause)
-    return new DrError('E_DISK', { message: `Cannot open the store in ${dataDir}: ${message}.`, cause });
-  return new DrError('E_CORRUPT', {
-    message: `The store in ${dataDir} cannot be read: ${message}. Nothing was changed in it.`,
-    hint:
-      'Keep a copy of the directory, and treat the disk as lost. ' +
-      'Format a new store, and then run `vlog-dr assess` to see how to admit it.',
-    cause,
-  });
-}
-
-/** An LMDB file starts with two meta pages that have this layout. Commits write them alternately. */
-const MAGIC = 0xbeefc0de;
-const AT = {
-  magic: 24,
-  pageBytes: 48,
-  freeRoot: 88,
-  root: 136,
-  lastPage: 144,
-  commit: 152,
-  end: 160,
-} as const;
-const NO_PAGE = 2n ** 64n - 1n;
-
-/** A commit may count pages that it never writes, but they never add up to this many bytes. */
-const UNWRITTEN_BYTES = 16 * 1024 * 1024;
-
-/**
- * Checks the file before LMDB memory-maps it. A file of another type, or a truncated one, would kill the
- * process with a signal and no error message.
- */
-function assertLmdb(path: string): void {
-  if (!existsSync(path)) return;
-  const file = openSync(path, 'r');
-  try {
-    const { size } = fstatSync(file);
-    // The file is new.
-    if (size === 0) return;
-    const first = readHead(file, 0);
-    if (first === undefined) throw new Error(`${path} is not an LMDB file`);
-    const pageBytes = first.readUInt32LE(AT.pageBytes);
-    const second = readHead(file, pageBytes);
-    const newest = second && commitOf(second) > commitOf(first) ? second : first;
-    const endOf = (page: bigint) => (page === NO_PAGE ? 0 : (Number(page) + 1) * pageBytes);
-    const needed = Math.max(...[AT.freeRoot, AT.root].map((at) => endOf(newest.readBigUInt64LE(at))));
-    const missing = endOf(newest.readBigUInt64LE(AT.lastPage)) - size;
-    if (second === undefined || needed > size || missing > UNWRITTEN_BYTES)
-      throw new Error(`${path} is truncated: only ${size} bytes remain`);
-    // An intact file can lack a few trailing pages that a commit counted but did not need, so pad it with
-    // zeros. If the pages were needed, LMDB reports them as damaged. Only append, because another process may
-    // have the file open and extend it.
-    if (missing > 0) appendFileSync(path, Buffer.alloc(missing));
-  } finally {
-    closeSync(file);
-  }
-}
-
-function readHead(file: number, at: number): Buffer | undefined {
-  const head = Buffer.alloc(AT.end);
-  const isWhole = readSync(file, head, 0, head.length, at) === head.length;
-  return isWhole && head.readUInt32LE(AT.magic) === MAGIC ? head : undefined;
-}
-
-function commitOf(head: Buffer): bigint {
-  return head.readBigUInt64LE(AT.commit);
 }
 
 /** Read access to the data directory of a server that is not running. */
@@ -301,7 +215,7 @@ export interface StoreReader {
 const NO_INCARNATION = incarnation('00000000-0000-0000-0000-000000000000');
 
 /**
- * Opens the data directory of a stopped server without writing to it. The data file is symlinked into a
+ * Opens the data directory of a stopped server without changing its data. The data file is symlinked into a
  * temporary directory, so that LMDB creates its lock file there. Refuses if a running process owns the store.
  */
 export async function openStoreReadOnly(
@@ -319,15 +233,45 @@ export async function openStoreReadOnly(
   try {
     const linked = join(beside, 'data.mdb');
     await symlink(await realpath(path), linked);
+    const commit = readCommit(path);
+    // A server can start at any time, and the lock of a running one is not visible on a read-only mount.
+    const assertUnchanged = (): void => {
+      if (readCommit(path) !== commit) throw locked(dataDir);
+    };
     databases = openDatabases(linked, true);
-    const { owner: holder, journal } = readOwner(databases);
-    if (holder !== undefined && (await owner.isAlive(holder))) throw locked(dataDir);
+    const { owner: holder } = readOwner(databases);
+    if (holder !== undefined) {
+      // Consulting the lock file waits for a commit in progress, which a suspended server never finishes.
+      if (await owner.isAlive(holder, { path, readers: [] })) throw locked(dataDir);
+      // A process can have an LMDB file open with only one lock file at a time.
+      await databases.root.close();
+      databases = undefined;
+      if (await owner.isAlive(holder, { path, readers: await findReaders(path) })) throw locked(dataDir);
+      databases = openDatabases(linked, true);
+    }
     if (databases.records.getBinary(KEYS.server) === undefined) throw unformatted(dataDir);
     assertKnownRecords(databases);
-    return reader(new ReadOnlyStore(databases, Backlog.read(dataDir, journal)), close);
+    const { backlog } = recoverJournal(databases, dataDir);
+    assertUnchanged();
+    return reader(new ReadOnlyStore(databases, backlog), { assertUnchanged, close });
   } catch (error) {
     await close();
     throw error instanceof DrError ? error : unusable(dataDir, error);
+  }
+}
+
+/** Consults the store's own lock file, if it exists and LMDB can open it. This commits nothing. */
+async function findReaders(path: string): Promise<number[]> {
+  try {
+    for (const file of [path, `${path}-lock`]) accessSync(file, constants.R_OK | constants.W_OK);
+  } catch {
+    return [];
+  }
+  const root = openRoot(path, false);
+  try {
+    return listReaders(root);
+  } finally {
+    await root.close();
   }
 }
 
@@ -339,8 +283,8 @@ class ReadOnlyStore extends LmdbView implements LogStore {
     this.#backlog = backlog;
   }
 
-  override loglet(logletId: LogletId): LogletRecord | undefined {
-    return this.#backlog.loglet(logletId) ?? super.loglet(logletId);
+  override storedLoglet(logletId: LogletId): LogletRecord | undefined {
+    return this.#backlog.loglet(logletId) ?? super.storedLoglet(logletId);
   }
 
   override entry(copy: number, position: Position): Entry | undefined {
@@ -358,24 +302,43 @@ class ReadOnlyStore extends LmdbView implements LogStore {
   async close(): Promise<void> {}
 }
 
-function reader(store: ReadOnlyStore, close: () => Promise<void>): StoreReader {
+function reader(
+  store: ReadOnlyStore,
+  { assertUnchanged, close }: { readonly assertUnchanged: () => void; readonly close: () => Promise<void> },
+): StoreReader {
   const { nextCopy: _, ...server } = store.server();
   const status = { ...server, incarnation: NO_INCARNATION, software: 'data directory' };
   return {
     status,
-    inventory: (query = {}) => listInventory(store, status, query),
-    read: async (request) => read(store, request),
+    async *inventory(query = {}) {
+      for await (const item of listInventory(store, status, query)) {
+        if (item.item === 'end') assertUnchanged();
+        yield item;
+      }
+    },
+    async read(request) {
+      const answer = read(withPartialCopies(store), request);
+      assertUnchanged();
+      return answer;
+    },
     close,
   };
 }
 
-/** Identifies a store's owner by pid and start time, so that a reused pid never keeps the store locked. */
-export const owner: Pick<Ownership, 'isAlive'> = {
-  isAlive: async (text) => {
-    const identity = JSON.parse(text) as ProcessIdentity;
-    return await isAlive(identity);
-  },
-};
+/** The entries of a partial copy are valid, so reads may see it. */
+function withPartialCopies(store: ReadOnlyStore): View {
+  return {
+    server: () => store.server(),
+    trim: (logId) => store.trim(logId),
+    loglet: (logletId) => store.storedLoglet(logletId),
+    descriptor: (logletId) => store.descriptor(logletId),
+    logletsOf: (logId) => store.logletsOf(logId),
+    entry: (copy, position) => store.entry(copy, position),
+  };
+}
+
+/** Decides whether the recorded owner of a store is still running. */
+export const owner: Pick<Ownership, 'isAlive'> = { isAlive: isOwnerAlive };
 
 export async function ownership(): Promise<Ownership> {
   return { ...owner, self: JSON.stringify(await identifySelf()) };

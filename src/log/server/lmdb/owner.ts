@@ -17,6 +17,17 @@ export function readOwner({ records }: Databases): OwnerRecord {
   return stored === undefined ? {} : decodeRecord(KEYS.owner, stored, ownerSchema);
 }
 
+const epochSchema = z.strictObject({ epoch: z.number().int().min(1) });
+
+/**
+ * The epoch counts the commits that bypassed the journal while it was in use. Each journal record carries the
+ * epoch in which it was written, and is meaningless to an LMDB file that has not reached that epoch.
+ */
+export function readEpoch({ records }: Databases): number {
+  const stored = records.getBinary(KEYS.epoch);
+  return stored === undefined ? 0 : decodeRecord(KEYS.epoch, stored, epochSchema).epoch;
+}
+
 /** Replaces the owner if it is still `from`, and keeps the journal's mark. Returns whether it did. */
 export function swapOwner(databases: Databases, from: string | undefined, to: string | undefined): boolean {
   return databases.root.transactionSync(() => {

@@ -25,20 +25,34 @@ import { ignoreCorruption, PortError, UnknownVersion } from '../../../core/error
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
 import { upgradeDamageLists } from '../../wire/earlierReplies.ts';
-import { type LogletRecord, type LogStore, paged, type ServerRecord, type View } from '../store.ts';
+import {
+  type LogletRecord,
+  type LogStore,
+  PartialCopyError,
+  paged,
+  type ServerRecord,
+  type View,
+} from '../store.ts';
+import { EntryChecksums, entryKey } from './entryChecksums.ts';
+
+export { entryKey };
 
 export interface Databases {
   readonly root: RootDatabase<Buffer, string>;
   readonly records: Database<Buffer, string>;
   readonly entries: Database<Buffer, Buffer>;
+  /** Absent if a store of an earlier release was opened read-only. */
+  readonly checksums: Database<Buffer, Buffer> | undefined;
 }
 
 /** Reads a store. It sees committed data only. */
 export class LmdbView implements View {
   protected readonly databases: Databases;
+  protected readonly checksums: EntryChecksums;
 
   constructor(databases: Databases) {
     this.databases = databases;
+    this.checksums = new EntryChecksums(databases.checksums);
   }
 
   server(): ServerRecord {
@@ -53,7 +67,17 @@ export class LmdbView implements View {
   }
 
   loglet(logletId: LogletId): LogletRecord | undefined {
-    return this.recordAt(KEYS.loglet(logletId), logletRecordSchema);
+    const record = this.storedLoglet(logletId);
+    if (record?.partial !== undefined) throw new PartialCopyError(record);
+    return record;
+  }
+
+  /** Unlike `loglet`, this also returns the record of a partial copy. */
+  storedLoglet(logletId: LogletId): LogletRecord | undefined {
+    const key = KEYS.loglet(logletId);
+    const record = this.recordAt(key, logletRecordSchema);
+    if (record === undefined || record.logletId === logletId) return record;
+    throw new PortError('corrupt', { subject: `store record ${key}`, message: 'its key is wrong' });
   }
 
   descriptor(logletId: LogletId): Descriptor | undefined {
@@ -79,7 +103,8 @@ export class LmdbView implements View {
 
   entry(copy: number, position: Position): Entry | undefined {
     const stored = this.databases.entries.getBinary(entryKey(copy, position));
-    return stored && decodeEntry(position, stored);
+    const entry = stored && decodeEntry(position, stored);
+    return entry && this.checksums.belongsTo(copy, entry) ? entry : undefined;
   }
 
   logletIds({ after, logId, limit }: Parameters<LogStore['logletIds']>[0]): LogletId[] {
@@ -104,12 +129,14 @@ export class LmdbView implements View {
 }
 
 /**
- * A store consists of two LMDB databases. `records` maps text keys to JSON. `entries` maps (copy, position),
- * two big-endian 64-bit numbers, to the payload. Values are prefixed with their CRC-32C.
+ * A store consists of three LMDB databases. `records` maps text keys to JSON. `entries` maps (copy, position),
+ * two big-endian 64-bit numbers, to the payload. Values are prefixed with their CRC-32C. `checksums`
+ * is described in `entryChecksums.ts`.
  */
 export const KEYS = {
   server: 'server',
   owner: 'owner',
+  epoch: 'epoch',
   trim: (logId: LogId | '') => `trim/${logId}`,
   loglet: (logletId: LogletId | '') => `loglet/${logletId}`,
   descriptor: (logletId: LogletId | '') => `descriptor/${logletId}`,
@@ -135,6 +162,8 @@ export const logletRecordSchema = logletStateSchema.omit({ descriptor: true, che
     .exactOptional(),
   // A response lists at most a thousand damaged spans, but the stored record has no such limit.
   corrupt: z.array(spanSchema).exactOptional(),
+  // Earlier releases reject this member, and with it the store, so they never report a partial copy's tail.
+  partial: z.literal(true).exactOptional(),
 }) satisfies z.ZodType<LogletRecord>;
 
 export const garbageSchema = z.strictObject({
@@ -201,13 +230,6 @@ export function encodeEntry({ payload, crc }: Entry): Buffer {
 export function decodeEntry(position: Position, stored: Buffer): Entry | undefined {
   if (stored.length < 4) return undefined;
   return { position, crc: stored.readUInt32BE(0), payload: stored.subarray(4) };
-}
-
-export function entryKey(copy: number, position: Position): Buffer {
-  const key = Buffer.allocUnsafe(16);
-  key.writeBigUInt64BE(BigInt(copy), 0);
-  key.writeBigUInt64BE(position, 8);
-  return key;
 }
 
 function withCrc(body: Uint8Array, crc = crc32c(body)): Buffer {

@@ -1,8 +1,6 @@
-import { closeSync, fstatSync, openSync, statfsSync, writeSync } from 'node:fs';
 import type { Room } from '../../../core/logletState.ts';
 import { succeeds } from '../../../system/durableFile.ts';
-import { roomIn } from '../../../system/files.ts';
-import { type LogStore, StoreFullError, type Write } from '../store.ts';
+import type { LogStore, Write } from '../store.ts';
 import type { Backlog } from './backlog.ts';
 import type { OwnerRecord } from './owner.ts';
 import {
@@ -18,9 +16,16 @@ import {
   KEYS,
   LmdbView,
 } from './records.ts';
+import { estimateEntry, estimateNeed, type Need, type Reserve } from './reserve.ts';
 
 const SWEPT_AT_ONCE = 512;
-const PAGE_BYTES = 4096;
+
+/** What a checkpoint commits besides the writes of a batch. */
+interface JournalChanges {
+  readonly backlog?: Backlog;
+  readonly owner?: OwnerRecord | undefined;
+  readonly epoch?: number | undefined;
+}
 
 /**
  * The LMDB store of a LogServer. A commit is one LMDB transaction. Its pages are flushed (fdatasync) before
@@ -37,6 +42,8 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   #closing = false;
   /** Cached between transactions, because LMDB's statistics are too slow to read for every append. */
   #used: number | undefined;
+  /** The most room that the entries of the current transaction can take. */
+  #written = 0;
 
   constructor(databases: Databases, reserve: Reserve, release: () => Promise<void>) {
     super(databases);
@@ -46,19 +53,23 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   }
 
   async commit(writes: readonly Write[]): Promise<void> {
-    this.makeRoom(estimateBytes(writes));
+    this.makeRoom(estimateNeed(writes));
     await this.apply(writes);
   }
 
-  /** Commits a backlog, then the writes, and a new owner record. Room must have been made for the entries. */
-  protected async apply(writes: readonly Write[], backlog?: Backlog, owner?: OwnerRecord): Promise<void> {
+  /** Commits a backlog, then the writes and the other records. Room must have been made for the entries. */
+  protected async apply(
+    writes: readonly Write[],
+    { backlog, owner, epoch }: JournalChanges = {},
+  ): Promise<void> {
     await this.#exclusive(() =>
       this.#transaction(() => {
-        for (const { key, value } of backlog?.entries() ?? [])
-          this.#keep(this.databases.entries.put(key, value));
+        for (const { key, value } of backlog?.entries() ?? []) this.#putEntry(key, value);
         for (const record of backlog?.loglets() ?? []) this.#put({ write: 'loglet', record });
         for (const write of writes) this.#put(write);
         if (owner !== undefined) this.#record(KEYS.owner, owner);
+        if (epoch !== undefined) this.#record(KEYS.epoch, { epoch });
+        for (const put of this.checksums.flush()) this.#keep(put);
       }),
     );
     if (writes.some(({ write }) => write === 'discard')) this.#sweepLater();
@@ -71,12 +82,12 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     await this.#release();
   }
 
-  protected makeRoom(entryBytes: number): void {
-    if (entryBytes > 0) this.#reserve.makeRoom(this.#usedBytes(), entryBytes);
+  protected makeRoom(need: Need): void {
+    if (need.bytes > 0) this.#reserve.makeRoom(this.#usedBytes(), need);
   }
 
-  protected tryMakeRoom(entryBytes: number): boolean {
-    return this.#reserve.tryMakeRoom(this.#usedBytes(), entryBytes);
+  protected tryMakeRoom(need: Need): boolean {
+    return this.#reserve.tryMakeRoom(this.#usedBytes(), need);
   }
 
   #usedBytes(): number {
@@ -94,10 +105,9 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   }
 
   #put(write: Write): void {
-    if (write.write === 'entry') {
-      const { copy, entry } = write;
-      this.#keep(this.databases.entries.put(entryKey(copy, entry.position), encodeEntry(entry)));
-    } else if (write.write === 'loglet') this.#record(KEYS.loglet(write.record.logletId), write.record);
+    if (write.write === 'entry')
+      this.#putEntry(entryKey(write.copy, write.entry.position), encodeEntry(write.entry));
+    else if (write.write === 'loglet') this.#record(KEYS.loglet(write.record.logletId), write.record);
     else if (write.write === 'server') this.#record(KEYS.server, { format: 1, ...write.record });
     else if (write.write === 'trim') this.#record(KEYS.trim(write.trim.logId), write.trim);
     else if (write.write === 'descriptor') {
@@ -110,6 +120,12 @@ export class LmdbLogStore extends LmdbView implements LogStore {
       for (const key of [KEYS.loglet(logletId), KEYS.descriptor(logletId), KEYS.index(logId, logletId)])
         this.#keep(this.databases.records.remove(key));
     } else this.#discard(write);
+  }
+
+  #putEntry(key: Buffer, value: Buffer): void {
+    this.#keep(this.databases.entries.put(key, value));
+    this.checksums.add(key, value);
+    this.#written += estimateEntry(value.length);
   }
 
   /**
@@ -151,8 +167,11 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     const end = to - from > BigInt(SWEPT_AT_ONCE) ? from + BigInt(SWEPT_AT_ONCE) : to;
     for (let position = from; position < end; position += 1n)
       this.#keep(this.databases.entries.remove(entryKey(copy, position)));
+    for (const removal of this.checksums.remove(copy, from, end)) this.#keep(removal);
     const key = KEYS.garbage(copy);
-    if (end === to) this.#keep(this.databases.records.remove(key));
+    // LMDB reuses the pages that a commit frees only after one more commit. Removing the marker separately
+    // provides that commit, even if the store is full and receives no other.
+    if (from === to) this.#keep(this.databases.records.remove(key));
     else this.#record(key, { copy, from: end, to });
   }
 
@@ -183,7 +202,10 @@ export class LmdbLogStore extends LmdbView implements LogStore {
       await this.databases.root.batch(change);
       // A cached read transaction would still show the state before this commit.
       this.databases.root.resetReadTxn();
+      this.checksums.forget();
       this.#used = undefined;
+      this.#reserve.committed(this.#written);
+      this.#written = 0;
     } catch (error) {
       const cause = (error as { commitError?: Promise<unknown> }).commitError;
       throw await Promise.resolve(cause).then(
@@ -198,105 +220,5 @@ export class LmdbLogStore extends LmdbView implements LogStore {
     const run = this.#last.then(action, action);
     this.#last = run.catch(() => undefined);
     return run;
-  }
-}
-
-/** The most room that the entries among these writes can need in the file. */
-export function estimateBytes(writes: readonly Write[]): number {
-  let bytes = 0;
-  let copy: number | undefined;
-  for (const write of writes) {
-    if (write.write !== 'entry') continue;
-    // A copy's entries are adjacent, so they share one fresh leaf.
-    if (write.copy !== copy) bytes += PAGE_BYTES;
-    copy = write.copy;
-    // A large entry takes whole pages. Small ones share leaves, which stay at least a quarter full.
-    const size = Math.max(256, write.entry.payload.length + 64);
-    bytes += Math.min(4 * size, Math.ceil(size / PAGE_BYTES) * PAGE_BYTES);
-  }
-  return bytes;
-}
-
-/** Kept free inside the file for seals and other small commits. */
-const CONTROL_BYTES = 4 * 1024 * 1024;
-const GROWTH_BYTES = 8 * 1024 * 1024;
-/** The growth for journaled appends. Flushing more zeros at once would block the journal's writes. */
-const SMALL_GROWTH_BYTES = 128 * 1024;
-const ZEROS = Buffer.alloc(256 * 1024);
-
-/**
- * Manages preallocated space in the store's file. The file is extended with zeros *before* entries are
- * written, so a full disk is detected here, when the write is easy to refuse, rather than in the middle of a
- * commit. Part of the space is reserved for seals, and entries cannot use it.
- */
-export class Reserve {
-  readonly #path: string;
-  readonly #file: number;
-  /**
-   * Stays set until the file grows again. A small entry that still fits does not mean that the next large one
-   * will.
-   */
-  #isFull = false;
-  /** The file never shrinks, so it is at least this large. */
-  #knownSize = 0;
-
-  constructor(path: string) {
-    this.#path = path;
-    // Open in append mode: LMDB also grows the file, and our zeros must never overwrite one of its pages.
-    this.#file = openSync(path, 'a');
-  }
-
-  /**
-   * Makes room for `entryBytes` beyond `usedBytes`. Throws `StoreFullError` if it cannot, and no data is lost
-   * in that case.
-   */
-  makeRoom(usedBytes: number, entryBytes: number, spareBytes = GROWTH_BYTES): void {
-    const needed = usedBytes + entryBytes + CONTROL_BYTES;
-    if (this.#knownSize >= needed || this.#size() >= needed) return;
-    try {
-      this.#grow(needed + (this.#isFull ? GROWTH_BYTES : spareBytes));
-      this.#isFull = false;
-    } catch (error) {
-      // The file may have grown enough before the write failed.
-      if (this.#size() >= needed) return;
-      this.#isFull = true;
-      throw new StoreFullError(`no room for ${entryBytes} bytes: ${(error as Error).message}`);
-    }
-  }
-
-  room(usedBytes: number): Room | undefined {
-    // Try again to grow a full store. Nothing else would try, because a full store is given no new loglets.
-    this.#isFull &&= !this.tryMakeRoom(usedBytes, GROWTH_BYTES);
-    if (this.#isFull) return 'none';
-    const { bavail, blocks, bsize } = statfsSync(this.#path);
-    // Never report `none` here: entries are accepted as long as the file has room, however full the disk is.
-    return roomIn({ free: bavail * bsize, all: blocks * bsize }) && 'little';
-  }
-
-  /** Like `makeRoom`, but the file grows in small steps, and a failure does not mark the store as full. */
-  tryMakeRoom(usedBytes: number, entryBytes: number): boolean {
-    const wasFull = this.#isFull;
-    try {
-      this.makeRoom(usedBytes, entryBytes, SMALL_GROWTH_BYTES);
-      return true;
-    } catch {
-      this.#isFull = wasFull;
-      return false;
-    }
-  }
-
-  close(): void {
-    closeSync(this.#file);
-  }
-
-  #size(): number {
-    this.#knownSize = fstatSync(this.#file).size;
-    return this.#knownSize;
-  }
-
-  #grow(target: number): void {
-    for (let missing = target - this.#size(); missing > 0; ) {
-      missing -= writeSync(this.#file, ZEROS, 0, Math.min(missing, ZEROS.length));
-    }
   }
 }
