@@ -1,6 +1,7 @@
-import { canHostSuccessor, type SuccessorRule } from './durability.ts';
+import type { SuccessorRule } from './durability.ts';
 import type { ObservedServer } from './evidence.ts';
 import type { ServerId, StoreId } from './ids.ts';
+import { mayHaveHosted, type RecordedLocations } from './pastLocations.ts';
 
 /**
  * The coverage proof (protocol §5, where the chain ends) decides whether loglet L could have a successor that
@@ -26,6 +27,7 @@ interface CoverageInput {
    * index names them.
    */
   readonly oldStores: Pick<ReadonlySet<StoreId>, 'has'>;
+  readonly locations: RecordedLocations;
   /** The stores that L's `retired` lists. */
   readonly retired: ReadonlySet<StoreId>;
   /**
@@ -44,7 +46,7 @@ export function coverage(input: CoverageInput): Coverage {
     return why === undefined ? [] : [{ server, why }];
   });
   const servers = nonWitnesses.map((one) => one.server);
-  const canHost = input.rules === undefined ? servers.length > 0 : canHostSuccessor(input.rules, servers);
+  const canHost = input.rules === undefined ? servers.length > 0 : mayHaveHosted(input.rules, servers, input);
   return { nonWitnesses, canHost };
 }
 

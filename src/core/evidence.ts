@@ -45,9 +45,10 @@ export type ServerAnswer =
   | { readonly kind: 'unadmitted'; readonly status: ServerStatus }
   | { readonly kind: 'other cluster'; readonly status: ServerStatus };
 
-/** A known server: one that is configured, or that a descriptor names. */
+/** A known server: one that is configured, or that any evidence names. */
 export interface ObservedServer {
   readonly serverId: ServerId;
+  /** Where the server is today. Proofs are about the past, and use `pastLocations.ts` instead. */
   readonly location: Location;
   readonly configured: boolean;
   /** Absent for a LogServer. */

@@ -40,6 +40,12 @@ export const findMissingLogs = once((observation: Observation): MissingLogs => {
   return { named, unheard, newDisks, mayBeUnnamed };
 });
 
+/** Every log that is known to exist or to have existed. An interrupted creation does not count. */
+export function listKnownLogs(observation: Observation): LogId[] {
+  const recorded = listRecordedLogs(observation).map(({ logId }) => logId);
+  return [...new Set([...listFoundLogs(observation), ...recorded])].sort(byName);
+}
+
 /** The logs of which a chain or an installed loglet exists. */
 function listFoundLogs({ chains, servers }: Observation): Set<LogId> {
   const found = new Set(chains.map(({ chain }) => chain.logId));
@@ -79,7 +85,7 @@ function findBlindServers(observation: Observation): Pick<MissingLogs, 'unheard'
     if (recorded.length > 0 && inService.length === 0) continue;
     if (answer.kind === 'silent' || answer.kind === 'other cluster' || isDamaged(server))
       unheard.push(serverId);
-    else if (recorded.length === 0 || inService.some((store) => store !== answer.status.storeId))
+    else if (answer.kind === 'unadmitted' || inService.join() !== answer.status.storeId)
       newDisks.push(serverId);
   }
   return { unheard: unheard.sort(), newDisks: newDisks.sort() };

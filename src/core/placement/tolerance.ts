@@ -7,6 +7,7 @@ import {
   zoneOf,
 } from '../durability.ts';
 import type { ServerId } from '../ids.ts';
+import { mayHaveHosted } from '../pastLocations.ts';
 import {
   containsCommitQuorum,
   isSealQuorum,
@@ -197,7 +198,13 @@ export function judgeLoglet(
   const isUntouched =
     commits && sequencer !== undefined && ![sequencer, ...stripes].some((id) => lost.has(id));
   const moves = sealable && canHost ? 'go on after a reconfiguration' : 'stop';
-  const couldHide = canHostSuccessor(nextRules, universe.filter(({ id }) => lost.has(id)).map(member));
+  // Only the nodeset is certain to record where its servers were.
+  const couldHide = mayHaveHosted(nextRules, universe.filter(({ id }) => lost.has(id)).map(member), {
+    locations: new Map(
+      nodeset.map(({ serverId, storeId, location }) => [serverId, { location, stores: new Set([storeId]) }]),
+    ),
+    oldStores: new Set(nodeset.map(({ storeId }) => storeId)),
+  });
   return {
     sealable,
     canHost,

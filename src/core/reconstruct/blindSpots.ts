@@ -1,7 +1,8 @@
-import { canHostSuccessor } from '../durability.ts';
 import type { ObservedServer } from '../evidence.ts';
-import type { ServerId } from '../ids.ts';
-import type { Witnesses } from './candidates.ts';
+import type { ServerId, StoreId } from '../ids.ts';
+import { mayHaveHostedAnywhere } from '../pastLocations.ts';
+import { oldStores, storesByServer, type Witnesses } from './candidates.ts';
+import { isTrimmed } from './hiddenSiblings.ts';
 
 /**
  * The places in which a loglet of this log could exist, or have existed, without any trace in the evidence.
@@ -11,24 +12,26 @@ import type { Witnesses } from './candidates.ts';
 export interface BlindSpots {
   /** Servers that did not answer, or whose records are damaged. */
   readonly unheard: readonly ServerId[];
-  /** Servers that answered with a disk that is not known to be as old as the log. */
+  /** Servers whose disk was replaced, or is not known to be as old as the oldest loglet that trims have left. */
   readonly newDisks: readonly ServerId[];
   /** Whether the rules allow a loglet on these servers alone. */
   readonly canHost: boolean;
+  /** A trim has deleted the only record of which disks the other servers had when the log was created. */
+  readonly isStartForgotten: boolean;
 }
 
-export function findBlindSpots({ path, loglets, servers, damagedServers, trims }: Witnesses): BlindSpots {
-  const first = path[0]?.index === 0 ? path[0] : undefined;
-  const original = new Set(
-    [...(first?.nodeset ?? []), ...(first?.descriptor?.stores ?? [])].map(({ storeId }) => storeId),
-  );
+export function findBlindSpots(witnesses: Witnesses): BlindSpots {
+  const { path, loglets, servers, damagedServers, trims } = witnesses;
   const isUnheard = ({ serverId, answer }: ObservedServer): boolean =>
     answer.kind === 'silent' || answer.kind === 'other cluster' || damagedServers.has(serverId);
   const unheard = servers.filter(isUnheard);
-  const newDisks = servers.filter(
-    (server) =>
-      server.answer.kind !== 'silent' && !isUnheard(server) && !original.has(server.answer.status.storeId),
+  const disks = servers.flatMap((server) =>
+    server.answer.kind === 'silent' || isUnheard(server) ? [] : server.answer.status,
   );
+  const original = oldStores(path[0]?.index === 0 ? [path[0]] : []);
+  const undated = disks.filter(({ storeId }) => !original.has(storeId));
+  const unchanged = undated.length === 0 ? original : findOnlyDisks(witnesses);
+  const newDisks = undated.filter(({ storeId }) => !unchanged.has(storeId));
   const blind = [...unheard, ...newDisks];
   const rules = new Set(loglets.map(({ descriptor }) => descriptor?.nextRules));
   // The rules of a loglet without a descriptor are unknown, and a trim may have deleted loglets with other
@@ -36,7 +39,21 @@ export function findBlindSpots({ path, loglets, servers, damagedServers, trims }
   const canHost =
     blind.length > 0 &&
     (trims.some(({ trimPoint }) => trimPoint > 0n) ||
-      [...rules].some((some) => some === undefined || canHostSuccessor(some, blind)));
-  const toIds = (some: readonly ObservedServer[]) => some.map(({ serverId }) => serverId);
-  return { unheard: toIds(unheard), newDisks: toIds(newDisks), canHost };
+      [...rules].some((some) => some === undefined || mayHaveHostedAnywhere(some, blind)));
+  const toIds = (some: readonly { readonly serverId: ServerId }[]) => some.map(({ serverId }) => serverId);
+  const isStartForgotten = newDisks.length < undated.length;
+  return { unheard: toIds(unheard), newDisks: toIds(newDisks), canHost, isStartForgotten };
+}
+
+/**
+ * Returns the disks that are as old as the oldest loglet that trims have left, and whose servers are not known
+ * to have had another disk. It is empty if the log's first loglet was not trimmed.
+ */
+function findOnlyDisks(witnesses: Witnesses): Set<StoreId> {
+  const { path, loglets } = witnesses;
+  const oldest = path.findIndex((info) => !isTrimmed(info, witnesses));
+  if ((path[oldest]?.index ?? 0) === 0) return new Set();
+  const old = oldStores(path.slice(0, oldest + 1));
+  const onlyDisks = [...storesByServer(loglets).values()].flatMap((own) => (own.size === 1 ? [...own] : []));
+  return new Set(onlyDisks.filter((store) => old.has(store)));
 }

@@ -5,6 +5,7 @@ import type { NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
 import type { ServerId, StoreId } from '../ids.ts';
+import type { RecordedLocations } from '../pastLocations.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
 import { committedLowerBound, tailAnswer } from '../tail.ts';
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
@@ -20,6 +21,7 @@ export interface Witnesses {
   readonly chains: readonly ChainEvidence[];
   readonly trims: readonly Claim[];
   readonly damagedServers: ReadonlySet<ServerId>;
+  readonly locations: RecordedLocations;
   /**
    * The greatest generation number in the evidence. Recoveries up to it may have made decisions that we have
    * not seen.
@@ -179,11 +181,11 @@ const storesOfLog = once((loglets: readonly LogletInfo[]) => storesByServer(logl
 function coverageWith(
   tip: LogletInfo,
   oldStores: Pick<ReadonlySet<StoreId>, 'has'>,
-  { servers, storesOf, damagedServers, chains }: Witnesses & { readonly storesOf: StoresByServer },
+  { servers, storesOf, damagedServers, chains, locations }: Witnesses & { readonly storesOf: StoresByServer },
 ): Coverage {
   const retired = new Set(tip.descriptor?.retired ?? []);
   const rules = successorTerms(tip, chains)?.nextRules;
-  return coverage({ servers, oldStores, retired, storesOf, damagedServers, rules });
+  return coverage({ servers, oldStores, retired, storesOf, damagedServers, rules, locations });
 }
 
 /**
@@ -233,7 +235,8 @@ export function hostsOfOtherSide(witnesses: Witnesses): readonly NonWitness[] {
   return [];
 }
 
-function oldStores(path: readonly LogletInfo[]): Set<StoreId> {
+/** The stores that these loglets name. Each is at least as old as the last of them. */
+export function oldStores(path: readonly LogletInfo[]): Set<StoreId> {
   const stores = new Set<StoreId>();
   for (const info of path) {
     for (const member of info.nodeset) stores.add(member.storeId);

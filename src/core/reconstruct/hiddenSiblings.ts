@@ -1,8 +1,9 @@
 import { lastSegment, type SnapshotPolicy } from '../chain.ts';
-import { canHostSuccessor, type SuccessorRule } from '../durability.ts';
+import type { SuccessorRule } from '../durability.ts';
 import type { ObservedServer, RepositoryEvidence } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
 import type { LogletId, ServerId, StoreId } from '../ids.ts';
+import { mayHaveHosted } from '../pastLocations.ts';
 import { isDeadOnArrival, isIncomplete, isUnsealed, storesOfAnyLog, type Witnesses } from './candidates.ts';
 import { newestSnapshot, wasActivated } from './end.ts';
 import { type LogletInfo, successorTerms } from './logletInfo.ts';
@@ -153,7 +154,13 @@ function findDoubt(
     role: roleInLink(server, link, histories.get(server.serverId) ?? new Map(), input),
   }));
   const hosts = roles.filter(({ role }) => role !== 'ruled out').map(({ server }) => server);
-  if (!canHostSuccessor(link.rules, hosts)) return undefined;
+  const oldStores = {
+    has: (store: StoreId) =>
+      hosts.some(
+        ({ serverId }) => (histories.get(serverId)?.get(store)?.firstNamed ?? Infinity) < link.index,
+      ),
+  };
+  if (!mayHaveHosted(link.rules, hosts, { locations: input.locations, oldStores })) return undefined;
   const having = (wanted: Role) =>
     roles.flatMap(({ server, role }) => (role === wanted ? server.serverId : []));
   const [unchecked, replaced] = [having('unchecked'), having('replaced')];
@@ -203,7 +210,7 @@ function isTrimmedPast({ serverId }: ObservedServer, { parent }: Link, { trims }
  * were checked. Every trimmed log would be unproven for want of that record, so the plan states an assumption
  * instead.
  */
-function isTrimmed({ descriptor, start }: LogletInfo, { trims }: Witnesses): boolean {
+export function isTrimmed({ descriptor, start }: LogletInfo, { trims }: Witnesses): boolean {
   return descriptor === undefined && trims.some(({ trimPoint }) => trimPoint > start);
 }
 

@@ -5,6 +5,7 @@ import { FIRST_GENERATION, type Generation, greatestGeneration } from '../genera
 import type { LogId, Position, ServerId, StoreId } from '../ids.ts';
 import type { LogletState } from '../logletState.ts';
 import { byName } from '../logNames.ts';
+import { type RecordedLocations, recordedLocations } from '../pastLocations.ts';
 import { replicaGroups, separateStripes } from '../stripes.ts';
 import { type BeyondEnd, backedUpOf, findBeyondEnd } from './backedUp.ts';
 import { type BlindSpots, findBlindSpots } from './blindSpots.ts';
@@ -51,7 +52,7 @@ export interface Reconstruction {
 }
 
 /** What a recovery knows beyond the evidence of one log. */
-interface Recovery {
+export interface Recovery {
   /**
    * Set once the recovery has fenced the servers: the greatest generation before the fence. The recovery must
    * not mistake its own generation for that of an earlier recovery.
@@ -59,6 +60,8 @@ interface Recovery {
   readonly stood?: Generation | undefined;
   /** The logs of this cluster that have forked. */
   readonly forked?: readonly LogId[];
+  /** Replaces the locations that the evidence has recorded. */
+  readonly locations?: RecordedLocations;
 }
 
 /**
@@ -69,7 +72,7 @@ export function reconstructLog(
   observed: Observation,
   logId: LogId,
   consent: Consent,
-  { stood, forked = [] }: Recovery = {},
+  { stood, forked = [], locations = recordedLocations(observed) }: Recovery = {},
 ): Reconstruction {
   const observation = inOrder(observed);
   const chains = chainsOf(observation, logId);
@@ -85,6 +88,7 @@ export function reconstructLog(
     chains,
     trims: listTrims(logId, { servers: observation.servers, chains }),
     damagedServers: damagedServers(observation, merged),
+    locations,
   };
   const { repository } = observation;
   const end = endOfChain({ ...witnesses, candidates: branching.candidates, repository });

@@ -1,7 +1,5 @@
 import type { Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
-import type { Location } from '../../core/durability.ts';
 import {
   attempt,
   type DrError,
@@ -10,15 +8,9 @@ import {
   refusal,
   UnknownVersion,
 } from '../../core/errors.ts';
-import type {
-  ChainEvidence,
-  Observation,
-  ObservedServer,
-  RejectedEvidence,
-  ServerAnswer,
-} from '../../core/evidence.ts';
+import type { ChainEvidence, Observation, RejectedEvidence, ServerAnswer } from '../../core/evidence.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
-import { isEnsemble, isHosted } from '../../core/logletKinds.ts';
+import { listServers } from '../../core/knownServers.ts';
 import { assertOurs } from '../../log/client/createLog.ts';
 import type { InventoryItem, LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -95,9 +87,14 @@ export async function observe(
   const numberTaken = repository.numbersTaken.at(-1);
   const ours = found.filter(({ chain }) => chain.clusterId === cluster.clusterId);
   const others = found.filter(({ chain }) => chain.clusterId !== cluster.clusterId);
+  const configuration = {
+    servers: new Set(cluster.logServers.keys()),
+    locations: cluster.locations,
+    ensemble: cluster.ensemble?.serverId,
+  };
   return {
     clusterId: cluster.clusterId,
-    servers: universe(cluster, new Map(answers), offline),
+    servers: listServers(configuration, withOffline(new Map(answers), offline), ours),
     chains: ours,
     rejected: [
       ...repository.rejected,
@@ -136,50 +133,18 @@ function assertSameCluster(cluster: Cluster, answers: readonly ServerAnswer[]): 
   for (const answer of heard) if (answer.kind === 'other cluster') assertOurs(cluster, answer.status);
 }
 
-/** The set of servers that every proof assumes: the configured ones, and all that any descriptor names. */
-function universe(
-  cluster: Cluster,
+/** A live server's answer takes precedence over a copy of its directory. */
+function withOffline(
   answers: ReadonlyMap<ServerId, ServerAnswer>,
   offline: readonly ServerAnswer[],
-): ObservedServer[] {
-  const locations = new Map<ServerId, Location>();
+): Map<ServerId, ServerAnswer> {
   const all = new Map(answers);
   for (const answer of offline) {
     if (answer.kind !== 'answered') continue;
     const id = answer.status.serverId;
-    // A live server's answer takes precedence over a copy of its directory.
     if ((all.get(id)?.kind ?? 'silent') === 'silent') all.set(id, answer);
   }
-  const ensembles = new Set(cluster.ensemble ? [cluster.ensemble.serverId] : []);
-  for (const answer of all.values())
-    if (answer.kind !== 'silent' && isEnsemble(answer.status)) ensembles.add(answer.status.serverId);
-  // Copies of one loglet share their descriptor, and descriptors share a few distinct lists of servers.
-  const descriptors = new Set<Descriptor>();
-  for (const answer of all.values())
-    if (answer.kind === 'answered') for (const { descriptor } of answer.loglets) descriptors.add(descriptor);
-  const storeLists = new Set<Descriptor['stores']>();
-  const lastUse = new Map<Descriptor['nodeset'], number>();
-  let uses = 0;
-  for (const { kind, sequencer, nodeset, lineage, stores } of descriptors) {
-    if (isHosted({ kind })) ensembles.add(sequencer.serverId);
-    storeLists.add(stores);
-    lastUse.set(nodeset, uses++);
-    for (const entry of lineage) lastUse.set(entry.nodeset, uses++);
-  }
-  for (const stores of storeLists) for (const { serverId } of stores) locations.set(serverId, '');
-  for (const [nodeset] of [...lastUse].sort(([, a], [, b]) => a - b))
-    for (const member of nodeset) locations.set(member.serverId, member.location);
-  for (const [id, location] of cluster.locations) locations.set(id, location);
-  return [...locations.keys()].sort().map((serverId) => ({
-    serverId,
-    location: locations.get(serverId) ?? '',
-    configured: cluster.logServers.has(serverId),
-    ...(ensembles.has(serverId) && { kind: 'zookeeper' as const }),
-    answer: all.get(serverId) ?? {
-      kind: 'silent',
-      detail: 'it is not in the configuration, so it has no address',
-    },
-  }));
+  return all;
 }
 
 interface ReadChains {

@@ -24,6 +24,7 @@ import type { LogContext } from './context.ts';
 import { completeLast } from './reconfigure/activate.ts';
 import { replaceChain } from './reconfigure/install.ts';
 import { inBrackets, type LiveServers, probeServers } from './reconfigure/provision.ts';
+import { recordLog } from './recordLog.ts';
 
 export interface CreateLogRequest {
   readonly clusterId: ClusterId;
@@ -33,6 +34,8 @@ export interface CreateLogRequest {
   readonly without?: readonly ServerId[];
   /** Stores that were retired before the log was created. A recovery of the log does not wait for them. */
   readonly retired?: readonly StoreId[];
+  /** The operator has given up an earlier log of this name, of which only the stores' record is left. */
+  readonly isLossAccepted?: boolean;
 }
 
 /**
@@ -44,6 +47,7 @@ export interface CreateLogRequest {
  *   2. Seal any loglets that an interrupted creation left behind, so that they can never accept an entry.
  *   3. Provision, install, snapshot and activate the loglet. A crash before the install leaves a leftover
  *      loglet. After the install, any client can complete the creation.
+ *   4. Record the log on every store, including those outside its nodeset.
  */
 export async function createLog(ctx: LogContext, request: CreateLogRequest): Promise<Chain> {
   await assertUnknown(ctx);
@@ -62,6 +66,7 @@ export async function createLog(ctx: LogContext, request: CreateLogRequest): Pro
   if (!won) throw exists(ctx);
   await ctx.view.learn(current);
   await completeLast(ctx, current);
+  await recordLog(ctx.logServers, ctx.logId, live.candidates);
   return current;
 }
 
@@ -182,10 +187,19 @@ function metaStoreLost(logId: LogId, evidence: string, hint?: string): DrError {
  */
 async function findLeftovers(
   { logServers, logId }: LogContext,
-  { clusterId, without = [] }: CreateLogRequest,
+  { clusterId, without = [], isLossAccepted = false }: CreateLogRequest,
 ): Promise<LogletState[]> {
   const servers = [...logServers.values()].filter((server) => !without.includes(server.serverId));
-  const found = (await Promise.all(servers.map((server) => heldOn(server, { logId, clusterId })))).flat();
+  const held = await Promise.all(servers.map((server) => heldOn(server, { logId, clusterId })));
+  const recorder = held.find(({ isRecorded }) => isRecorded);
+  if (recorder !== undefined && !isLossAccepted)
+    throw metaStoreLost(
+      logId,
+      `${recorder.serverId} has a record of it, although no server holds any of its entries`,
+      'If a disk that held the log survives, bring it back and run `vlog-dr rebuild-metastore --from-loglets`. ' +
+        `Otherwise give up its entries and start it again, empty: \`vlog-dr log create ${logId} --accept-loss ${logId}\`.`,
+    );
+  const found = held.flatMap(({ states }) => states);
   return [...new Map(found.map((state) => [state.descriptor.logletId, state])).values()];
 }
 
@@ -194,12 +208,14 @@ async function findLeftovers(
  * ignored.
  */
 export async function assertOnNoServer(servers: Iterable<LogServer>, log: OfCluster): Promise<void> {
-  const observed = [...servers].map(async (server) => {
-    await heldOn(server, log).catch((error: unknown) => {
+  const observed = [...servers].map((server) =>
+    heldOn(server, log).catch((error: unknown) => {
       if (!(error instanceof DrError && error.code === 'E_UNREACHABLE')) throw error;
-    });
-  });
-  await Promise.all(observed);
+      return undefined;
+    }),
+  );
+  const recorder = (await Promise.all(observed)).find((held) => held?.isRecorded);
+  if (recorder !== undefined) throw metaStoreLost(log.logId, `${recorder.serverId} has a record of it`);
 }
 
 interface OfCluster {
@@ -208,13 +224,23 @@ interface OfCluster {
   readonly clusterId?: ClusterId;
 }
 
-async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promise<LogletState[]> {
+/** What a server holds of a log whose register is empty. */
+interface Held {
+  readonly serverId: ServerId;
+  readonly states: readonly LogletState[];
+  /** The store has recorded that the log exists. The log's data may be on other servers. */
+  readonly isRecorded: boolean;
+}
+
+async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promise<Held> {
   const states: LogletState[] = [];
+  let isRecorded = false;
   try {
     for await (const item of server.inventory({ logId })) {
       if (item.item === 'server' && clusterId !== undefined) assertOurs({ clusterId }, item.status);
       if (item.item === 'damaged') throw metaStoreLost(logId, `${server.serverId} has damaged records of it`);
-      if (item.item === 'log')
+      if (item.item === 'log') isRecorded = true;
+      if (item.item === 'log' && item.trim.trimPoint > 0n)
         throw metaStoreLost(
           logId,
           `${server.serverId} has its trim point`,
@@ -234,7 +260,7 @@ async function heldOn(server: LogServer, { logId, clusterId }: OfCluster): Promi
       cause: error,
     });
   }
-  return states;
+  return { serverId: server.serverId, states, isRecorded };
 }
 
 /**

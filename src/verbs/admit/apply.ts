@@ -4,15 +4,18 @@ import { refusal } from '../../core/errors.ts';
 import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { listed } from '../../core/logNames.ts';
-import { listOf } from '../../core/text.ts';
+import { listKnownLogs } from '../../core/missingLogs.ts';
+import { listOf, plural } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
+import { recordLog } from '../../log/client/recordLog.ts';
 import { type Applying, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { applier, checkStep, type Procedure, planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import { isNotMade } from '../../repository/backends/file.ts';
+import { TaskPool } from '../../system/concurrency.ts';
 import { type AdmitPlan, type AdmitPlanInput, draftAdmit } from './plan.ts';
 
 /**
@@ -26,8 +29,11 @@ function admitSteps({ server, storeId, generation }: Draft<AdmitPlan>): Procedur
         name: 'admit',
         describe:
           `Admit store ${storeId} of ${server} at generation ` +
-          `${generation && describeGeneration(generation)}.`,
-        run: admit,
+          `${generation && describeGeneration(generation)}, and record the names of the cluster's logs on it.`,
+        run: async (input) => {
+          await admit(input);
+          await recordLogs(input);
+        },
       },
     ],
     result: () => undefined,
@@ -61,6 +67,28 @@ async function admit({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
   throw refusal(reply?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
     message: `${id} was not admitted: ${describeReplies(reply === undefined ? [] : [reply])}.`,
   });
+}
+
+const LOGS_AT_A_TIME = 64;
+
+/** Without the names, a cluster would forget its logs once all of its original disks had been replaced. */
+async function recordLogs({ cluster, plan }: Applying<AdmitPlan>): Promise<void> {
+  const observation = await observe(cluster);
+  const answer = observation.servers.find(({ serverId }) => serverId === plan.server)?.answer;
+  const store = answer?.kind === 'answered' ? answer : undefined;
+  const recorded = new Set(store?.trims.map(({ logId }) => logId));
+  const unrecorded = listKnownLogs(observation).filter((logId) => !recorded.has(logId));
+  let failures = 0;
+  await TaskPool.each(unrecorded, LOGS_AT_A_TIME, async (logId) => {
+    // One failure ends the attempt, because each further call to a dead server would cost a timeout.
+    const [reply] = store && failures === 0 ? await recordLog(cluster.logServers, logId, [store.status]) : [];
+    if (reply?.kind !== 'yes') failures += 1;
+  });
+  if (failures > 0)
+    cluster.reporter.warn(
+      `${plan.server} is admitted, but has not recorded the names of ${plural(failures, 'log')}. ` +
+        '`vlog-dr reconfigure --all --apply` records them.',
+    );
 }
 
 export const admitKind: PlanKind<AdmitPlan> = {

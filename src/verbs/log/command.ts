@@ -49,9 +49,16 @@ function describeRange({ from, to }: Span): string {
   return to === from + 1n ? `${from}` : `${from}–${to - 1n}`;
 }
 
-export const logCreateCommand: Command<PlanApp> = async (app, [name = '']) => {
+export const logCreateCommand: Command<PlanApp, 'log create'> = async (app, [name = ''], options) => {
+  const givenUp = options.text('acceptLoss');
+  if (givenUp !== undefined && givenUp !== name)
+    throw usageError(`--accept-loss names log ${givenUp}, but the command creates log ${name}.`);
   const connection = await app.connect({ create: true });
-  const chain = await openLog(connection, parseLogId(name)).create(await newLogIn(connection.cluster));
+  const log = openLog(connection, parseLogId(name));
+  const chain = await log.create({
+    ...(await newLogIn(connection.cluster)),
+    isLossAccepted: givenUp === name,
+  });
   const first = lastSegment(chain);
   const nodeset = first.nodeset.map((member) => member.serverId);
   const durability = describeDurability(first.durability);

@@ -9,6 +9,9 @@ export const log = [
       'Creates an empty log. It refuses if the cluster has any trace of a log with that name; ' +
       'a log whose register is lost needs `rebuild-metastore` instead.',
     examples: ['vlog-dr log create orders'],
+    options: [
+      ['--accept-loss <LOG>', 'create this log again, empty, if only its name has survived a disaster'],
+    ],
     load: async () => (await import('./command.ts')).logCreateCommand,
   },
   {

@@ -5,7 +5,9 @@ import { refusal } from '../../core/errors.ts';
 import type { LogletId } from '../../core/ids.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { currentRegister } from '../../engines/native/currentRegister.ts';
+import { probeServers } from '../../log/client/reconfigure/provision.ts';
 import { type Reconfigured, reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
+import { recordLog } from '../../log/client/recordLog.ts';
 import { type Applying, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { LogVerb } from '../../plans/severalLogs/flow.ts';
@@ -92,14 +94,19 @@ async function moveLog(input: Applying<ReconfigurePlan>, planned: LogletId): Pro
   }
 }
 
-function run(
+async function run(
   { cluster, plan }: Applying<ReconfigurePlan>,
   request: Parameters<typeof reconfigure>[1],
 ): Promise<Reconfigured> {
   const { durability } = plan.wish;
   const nextRules = durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, durability);
   const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, plan.logId);
-  return reconfigure(ctx, request);
+  const result = await reconfigure(ctx, request);
+  // Earlier releases did not record their logs. A trim has already told every store.
+  const { trimPoint, frozen, clusterId } = result.chain;
+  if (trimPoint === 0n && frozen !== true)
+    await recordLog(cluster.logServers, plan.logId, (await probeServers(ctx, clusterId)).candidates);
+  return result;
 }
 
 function toStepResult({ outcome, chain }: Reconfigured): ReconfiguredStep {

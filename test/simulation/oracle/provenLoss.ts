@@ -1,3 +1,4 @@
+import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { NodesetMember } from '../../../src/core/durability.ts';
 import type { Interval, Observation } from '../../../src/core/evidence.ts';
 import type { LogletId, Position, StoreId } from '../../../src/core/ids.ts';
@@ -66,11 +67,22 @@ export function findExcuse(truth: Truth, entry: TrueEntry, printed: Printed): st
   const ends = [common, ...unseen.filter((one) => one !== home && isHeld(one, printed.observation))];
   const namesHome = (text: string) => home.nodeset.every(({ serverId }) => wordsOf(text).has(serverId));
   const namesSome = (text: string) => home.nodeset.some(({ serverId }) => wordsOf(text).has(serverId));
+  const isReplaced = ({ serverId, storeId }: NodesetMember) =>
+    printed.observation.servers.some(
+      ({ answer }) =>
+        answer.kind !== 'silent' && answer.status.serverId === serverId && answer.status.storeId !== storeId,
+    );
+  const members = unseen.flatMap(({ nodeset }) => nodeset);
   return printed.assumptions.find((text) => {
+    if (members.some((member) => isServerListBroken(text, member))) return true;
+    if (members.some((member) => isZoneBroken(text, member, printed.observation))) return true;
     if (/^The repository .*older copy/.test(text)) return truth.isRepositoryRolledBack;
     if (/--accept-loss/.test(text))
       return ends.some(({ logletId }) => truth.endedByConsent.has(logletId)) && namesSome(text);
     if (!/restored older register/.test(text) || hidden === undefined || visible === undefined) return false;
+    // The fork was in the trimmed part, and every server of the entry has answered with another disk since.
+    const isForgotten = truth.trimmedAway.has(common.logletId) && home.nodeset.every(isReplaced);
+    if (/fork in the trimmed part/.test(text) && isForgotten) return true;
     // The plan was made before the other side existed, as far as any reachable disk can know.
     if (truth.loglets.indexOf(hidden) > truth.loglets.indexOf(visible)) return namesSome(text);
     // In the remaining cases, the evidence of an earlier side was deleted, or its disks were never recorded.
@@ -80,6 +92,31 @@ export function findExcuse(truth: Truth, entry: TrueEntry, printed: Printed): st
       truth.retired.has(member.storeId) || !isNamedUpTo(common.index, member, printed.observation);
     return hidden.nodeset.some(isUnrecorded) && (home === hidden ? namesHome(text) : namesSome(text));
   });
+}
+
+/** Whether the text lists every server that the cluster ever had, and lacks this one. */
+export function isServerListBroken(text: string, { serverId }: Pick<NodesetMember, 'serverId'>): boolean {
+  return /never had a server other than/.test(text) && !wordsOf(text).has(serverId);
+}
+
+/**
+ * Whether the text assumes that this member was always in another zone. The zone must come from a record that
+ * the plan could read, because a zone from the configuration says nothing about the past.
+ */
+function isZoneBroken(text: string, { serverId, location }: NodesetMember, observed: Observation): boolean {
+  if (!/never in another zone/.test(text)) return false;
+  const zone = new RegExp(`\\b${serverId} \\((\\S+)\\)`).exec(text)?.[1];
+  const nodesets = [
+    ...listDescriptors(observed).flatMap((descriptor) => [descriptor, ...descriptor.lineage]),
+    ...observed.chains.flatMap(({ chain }) => chain.segments),
+  ].flatMap(({ nodeset }) => nodeset);
+  return zone !== location && nodesets.some((one) => one.serverId === serverId && one.location === zone);
+}
+
+function listDescriptors({ servers }: Observation): Descriptor[] {
+  return servers.flatMap(({ answer }) =>
+    answer.kind === 'answered' ? answer.loglets.map(({ descriptor }) => descriptor) : [],
+  );
 }
 
 /**
@@ -108,17 +145,14 @@ function isHeld({ logletId }: TrueLoglet, { servers }: Observation): boolean {
 }
 
 /** Whether the evidence says which disk a server had when the loglet at this index was created. */
-function isNamedUpTo(index: number, { serverId }: NodesetMember, { servers }: Observation): boolean {
-  const descriptors = servers.flatMap(({ answer }) =>
-    answer.kind === 'answered' ? answer.loglets.map(({ descriptor }) => descriptor) : [],
-  );
-  const named = descriptors.flatMap((descriptor) => [
+function isNamedUpTo(index: number, { serverId }: NodesetMember, observation: Observation): boolean {
+  const named = listDescriptors(observation).flatMap((descriptor) => [
     ...(descriptor.index <= index ? [...descriptor.stores, ...descriptor.nodeset] : []),
     ...descriptor.lineage.flatMap((entry) => (entry.index <= index ? entry.nodeset : [])),
   ]);
   return named.some((store) => store.serverId === serverId);
 }
 
-function wordsOf(text: string): Set<string> {
+export function wordsOf(text: string): Set<string> {
   return new Set(text.split(/\W+/));
 }

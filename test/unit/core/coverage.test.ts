@@ -18,6 +18,7 @@ test.each([
       retired: new Set([storeId('retired')]),
       storesOf: new Map([[serverId('s1'), new Set(stores.map(storeId))]]),
       damagedServers: new Set(),
+      locations: new Map(),
       rules: undefined,
     });
     expect(nonWitnesses.map((one) => one.why)).toEqual(why);

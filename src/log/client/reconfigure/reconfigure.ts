@@ -5,6 +5,7 @@ import type { LogletId, Position } from '../../../core/ids.ts';
 import { storesOf } from '../../loglets/kinds.ts';
 import type { LogContext } from '../context.ts';
 import { dropOrphan } from '../orphans.ts';
+import { recordLog } from '../recordLog.ts';
 import { completeLast, completeOwn } from './activate.ts';
 import { install } from './install.ts';
 import { chooseSuccessor, provisionSuccessor, type SuccessorRequest } from './provision.ts';
@@ -67,7 +68,7 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
     ]);
     const first = chooseSuccessor(ctx, chain, live, { request, effect: NOTHING_CHANGED });
     const isEndDecided = request.isEndDecided === true;
-    const [sealed, { stores, successor }] = await Promise.all([
+    const [sealed, { stores, successor, unaware }] = await Promise.all([
       sealLast(ctx, chain),
       checkSiblings(ctx, { chain, reachable: live.stores, lastCopies: last.copies, isEndDecided }),
     ]);
@@ -81,7 +82,10 @@ export async function reconfigure(ctx: LogContext, request: ReconfigureRequest):
     }
     const descriptor = await provisionSuccessor(ctx, chain, sealed.tail, { request, first, stores });
     const result = await installAndComplete(ctx, { chain, descriptor, sealed });
-    if (result !== 'again') return result;
+    if (result === 'again') continue;
+    const toTell = live.candidates.filter(({ serverId }) => unaware.includes(serverId));
+    await recordLog(ctx.logServers, ctx.logId, toTell);
+    return result;
   }
   throw new DrError('E_OUTCOME_UNKNOWN', {
     message:

@@ -19,12 +19,17 @@ interface SiblingCheckInput {
   readonly isEndDecided: boolean;
 }
 
+interface CheckedStores extends SiblingCheck {
+  /** The servers that were asked, and that have no record of the log yet. */
+  readonly unaware: readonly ServerId[];
+}
+
 /**
  * Checks whether the register could be an old copy, that is, whether the log has already continued in a
  * loglet that the chain lacks. Unreachable servers never block a reconfiguration. They are left out of
  * `stores`, and a later rebuild takes that into account (`core/reconstruct/hiddenSiblings.ts`).
  */
-export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): Promise<SiblingCheck> {
+export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): Promise<CheckedStores> {
   const { chain, reachable, lastCopies } = input;
   const last = lastSegment(chain);
   // A loglet that is open on a commit quorum was never sealed and has no successor. The stores that were
@@ -33,7 +38,9 @@ export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): 
   const inherited = hasNoSuccessor ? (lastCopies[0]?.state.descriptor.stores ?? last.nodeset) : [];
   const known = new Set(inherited.map(({ storeId }) => storeId));
   const toAsk = reachable.filter(({ storeId }) => !known.has(storeId)).map(({ serverId }) => serverId);
-  return judgeStores(chain, inherited, await readOutsiders(ctx, chain, toAsk));
+  const reports = await readOutsiders(ctx, chain, toAsk);
+  const unaware = reports.flatMap(({ serverId, trim }) => (trim === undefined ? serverId : []));
+  return { ...judgeStores(chain, inherited, reports), unaware };
 }
 
 /** Asks these servers for the loglets that the chain lacks. Servers without a complete reply are left out. */

@@ -14,6 +14,8 @@ import type { LogPlan } from './schema.ts';
 /** The plan of one log, and the parts of its reconstruction that no evidence can confirm. */
 export interface AssumingLog extends Pick<Reconstruction, 'blindSpots' | 'reliesOnRepository'> {
   readonly plan: LogPlan;
+  /** The recorded zones on which the verdict depends, such as `s2 (eu/b)`. */
+  readonly assumedZones: readonly string[];
 }
 
 /** Returns the assumptions on which the plan's proofs depend. They are printed with the plan. */
@@ -27,10 +29,12 @@ export function assumptions(
   const named = observation.servers.map((server) => server.serverId).join(', ');
   const fenced = included.flatMap(({ plan, reliesOnRepository }) => (reliesOnRepository ? plan : []));
   return listOf(
-    `Your configuration lists every server of this cluster: ${named}.`,
+    `This cluster never had a server other than ${named}. If you have recently removed or renamed ` +
+      'another server, add it to the configuration under its old name, and plan again.',
     'From now on, no new disk is admitted through the old MetaStore.',
     "No server's data was restored from an older copy.",
     unseen !== undefined && noUnlistedLog(unseen),
+    ...noUnseenMove(all),
     ...noUnseenFork(all),
     ...noUnseenConsent(included),
     ...unread(observation),
@@ -54,6 +58,15 @@ function noUnlistedLog(places: Places): string {
   );
 }
 
+function noUnseenMove(logs: readonly AssumingLog[]): string[] {
+  const zones = [...new Set(logs.flatMap(({ assumedZones }) => assumedZones))].sort();
+  return listOf(
+    zones.length > 0 &&
+      'Until they failed, these servers were never in another zone than the one that their loglets record: ' +
+        `${listed(zones)}.`,
+  );
+}
+
 /**
  * Every proof assumes that the register was never rolled back. If it was, only the servers on the other side
  * of the fork can reveal that.
@@ -62,10 +75,14 @@ function noUnseenFork(logs: readonly AssumingLog[]): string[] {
   const unforked = logs.filter(({ plan }) => plan.sides.length === 0);
   const places = describeBlindSpots(unforked);
   const none = unforked.length < logs.length ? 'No other log' : 'No log';
+  const reasons = listOf(
+    places !== '' && `The other side of such a fork could be on ${places}.`,
+    unforked.some(({ blindSpots }) => blindSpots.isStartForgotten) &&
+      'A fork in the trimmed part of a log would have left no record.',
+  );
   return listOf(
-    places !== '' &&
-      `${none} was continued from a restored older register or from a second MetaStore. ` +
-        `The other side of such a fork could be on ${places}.`,
+    reasons.length > 0 &&
+      `${none} was continued from a restored older register or from a second MetaStore. ${reasons.join(' ')}`,
   );
 }
 

@@ -1,11 +1,11 @@
 import { grouped } from '../../../core/compare.ts';
 import { type ConsentFlag, encodeConsent, type Risk } from '../../../core/consent.ts';
-import { canHostSuccessor } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { storesNamed, storesRetired } from '../../../core/membership.ts';
+import { mayHaveHosted, type RecordedLocations } from '../../../core/pastLocations.ts';
+import { oldStores } from '../../../core/reconstruct/candidates.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
-import type { EndOfChain } from '../../../core/reconstruct/end.ts';
 import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/logletInfo.ts';
 import { chainsOf, once } from '../../../core/reconstruct/order.ts';
 import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
@@ -13,7 +13,11 @@ import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
 
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
-export function consentNeeded(rebuilt: Reconstruction, observation: Observation): ConsentFlag[] {
+export function consentNeeded(
+  rebuilt: Reconstruction,
+  observation: Observation,
+  locations: RecordedLocations,
+): ConsentFlag[] {
   const kinds = new Set(rebuilt.problems.map((problem) => problem.kind));
   const needs: Risk[] = [];
   if (kinds.has('not sealable') || kinds.has('successor named, not found'))
@@ -23,8 +27,7 @@ export function consentNeeded(rebuilt: Reconstruction, observation: Observation)
     (kind) => !['not sealable', 'successor named, not found', 'side chosen'].includes(kind),
   );
   if (others.length > 0) needs.push({ kind: 'accept-unproven', subject: rebuilt.logId });
-  const ofLog = { unfenced: unfencedIn(observation), chains: chainsOf(observation, rebuilt.logId) };
-  if (rebuilt.end !== undefined && oldControlPlaneCouldExtend(rebuilt.end, ofLog))
+  if (oldControlPlaneCouldExtend(rebuilt, observation, locations))
     needs.push({ kind: 'old-metastore-destroyed' });
   return needs.map(encodeConsent);
 }
@@ -48,17 +51,22 @@ const unfencedIn = once((observation: Observation): readonly ObservedServer[] =>
  * still extend the old chain on them.
  */
 function oldControlPlaneCouldExtend(
-  end: EndOfChain,
-  { unfenced, chains }: Pick<Observation, 'chains'> & { readonly unfenced: readonly ObservedServer[] },
+  { logId, end, branching }: Reconstruction,
+  observation: Observation,
+  locations: RecordedLocations,
 ): boolean {
+  if (end === undefined) return false;
   const { proof, tip, dropped } = end;
   if (proof.kind === 'unsealed on a commit quorum' || proof.kind === 'repository fence') return false;
   if (proof.kind === 'none' && (proof.undecided.length > 0 || proof.beyond.length > 0)) return true;
+  const [unfenced, chains] = [unfencedIn(observation), chainsOf(observation, logId)];
+  if (unfenced.length === 0) return false;
+  const known = { locations, oldStores: oldStores(branching.path) };
   // The old register may end in a loglet that we drop. The old control plane would extend that loglet under
   // its own rules.
   return [tip, ...dropped].some((info) => {
     const rules = successorTerms(info, chains)?.nextRules;
-    return rules === undefined ? unfenced.length > 0 : canHostSuccessor(rules, unfenced);
+    return rules === undefined || mayHaveHosted(rules, unfenced, known);
   });
 }
 

@@ -6,6 +6,7 @@ import { outdated } from '../../../core/findings/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, RecoveryId } from '../../../core/ids.ts';
 import { findMissingLogs, type MissingLogs } from '../../../core/missingLogs.ts';
+import { recordedLocations } from '../../../core/pastLocations.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/end.ts';
 import { listSides } from '../../../core/reconstruct/holdings.ts';
@@ -14,6 +15,7 @@ import { registerOf } from '../../../core/reconstruct/order.ts';
 import { logsIn, type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import { listAssumedZones } from './assumedZones.ts';
 import { type AssumingLog, assumptions, staleRepository, trustedTrim } from './assumptions.ts';
 import { consentNeeded, describeSegments, describeServer, distinctSets } from './consent.ts';
 import type { LogPlan, RebuildPlan } from './schema.ts';
@@ -160,6 +162,7 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
       isForked: plan.sides.length > 0 || rebuilt.isForkedOnServers,
       blindSpots: rebuilt.blindSpots,
       reliesOnRepository: rebuilt.reliesOnRepository,
+      assumedZones: listAssumedZones(input, rebuilt, now),
       trusted: trustedTrim(rebuilt),
       stale: staleRepository(rebuilt),
     };
@@ -208,7 +211,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
   const tooLarge = chain && findRoomProblem(chain, observation.registerLimit);
   // No consent can override a contradiction, and none is needed for a log that is left unchanged.
   const isOpen = rebuilt.verdict !== 'contradiction' && hasLoglets(rebuilt);
-  const needs = isOpen ? consentNeeded(rebuilt, observation) : [];
+  const needs = isOpen ? consentNeeded(rebuilt, observation, recordedLocations(observation)) : [];
   const missing = needs.length === 0 ? [] : missingFlags({ needs, given: listGiven(consent) });
   return {
     logId: rebuilt.logId,

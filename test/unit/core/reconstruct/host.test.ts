@@ -49,11 +49,11 @@ describe('whether the non-witnesses could host a successor', () => {
     });
   });
 
-  test('two unreachable servers in one zone cannot host a successor that must span two zones', () => {
+  test('two unreachable servers may have spanned two zones if only the configuration puts them in one', () => {
     const world = sealed([rule(2, ALL, 2)]);
     world.add('s6', 'eu/z5');
     world.silence('s5', 's6');
-    expect(world.rebuild().verdict).toBe('proven');
+    expect(kinds(world.rebuild())).toEqual(['successor may exist']);
   });
 
   test('the check uses the smallest nodeset that any rule allows, not the current nodeset size', () => {
