@@ -178,6 +178,20 @@ export const AIMED: Readonly<Record<string, Profile>> = {
       };
     },
   },
+  edits: {
+    about:
+      'several logs live on different servers, while an operator adds, removes, renames and relocates ' +
+      'servers, and changes the policy',
+    servers: [4, 7],
+    logs: 3,
+    segments: [1, 1],
+    appends: [1, 1],
+    weather: CALM,
+    budget: {},
+    snapshots: ['off', 'off', 'off', 'off', 'required', 'best-effort'],
+    disasters: ['lost'],
+    aim: (_, rng) => ({ editedSteps: rng.between(3, 9), logs: 3, zones: rng.between(2, 3) }),
+  },
   advice: {
     about: 'the operator types what `assess` proposes, and nothing else, until nothing is proposed',
     servers: [3, 6],

@@ -15,3 +15,10 @@ test.each([
     expect(result.proven).toBeGreaterThan(0);
   },
 );
+
+test('no edit of the configuration after a failover makes a rebuild wrongly proven, or hides a log', () => {
+  const bounds = { servers: 3, reconfigurations: 1, faults: 1, edits: 0 };
+  const result = search({ ...bounds, durability: { kind: 'all' }, nodesetSize: 2 });
+  expect(result.counterexample).toBeUndefined();
+  expect(result.verdicts).toBeGreaterThan(100);
+});

@@ -1,5 +1,6 @@
 import { ABSENCE_MUTATIONS } from './absenceMutations.ts';
 import { ADVICE_MUTATIONS } from './adviceMutations.ts';
+import { CONFIGURATION_MUTATIONS } from './configurationMutations.ts';
 import type { Mutation } from './mutation.ts';
 import { STRIPED_MUTATIONS } from './stripedMutations.ts';
 
@@ -418,4 +419,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...STRIPED_MUTATIONS,
   ...ABSENCE_MUTATIONS,
   ...ADVICE_MUTATIONS,
+  ...CONFIGURATION_MUTATIONS,
 ];

@@ -1,6 +1,7 @@
 import type { LogId, Position } from '../../src/core/ids.ts';
 import { checkAll, type Violation } from './checkers/checkers.ts';
 import { type Aftermath, disasterStrikes } from './disaster.ts';
+import { liveThroughEdits } from './edits/history.ts';
 import { startFaults } from './faults.ts';
 import { finish } from './finish.ts';
 import { liveThroughMixedHistory } from './mixed/history.ts';
@@ -90,6 +91,7 @@ export async function runSeed(profile: string, seed: number, options: RunOptions
 async function live(world: World): Promise<RunRecord> {
   const { scenario } = world;
   await world.prepare();
+  if (scenario.editedSteps > 0) return liveThroughEdits(world);
   if (!(await createLogs(world))) return nothingOf(world);
   world.network.weather = scenario.weather;
   const plane: Plane = { metaStore: 'metastore', stopped: false };

@@ -136,6 +136,11 @@ export interface Scenario {
    * (`mixed/history.ts`).
    */
   readonly mixedSteps: number;
+  /**
+   * The number of steps of a history in which an operator edits the configuration. It replaces the workload
+   * and the disaster (`edits/history.ts`).
+   */
+  readonly editedSteps: number;
 }
 
 /**
@@ -220,6 +225,7 @@ export function scenarioOf(
     striped: false,
     ensemble: false,
     mixedSteps: 0,
+    editedSteps: 0,
     chores: rng.between(0, profile.changes?.chores ?? 0),
   };
   return without({ ...scenario, ...profile.aim?.(scenario, rng) }, off);

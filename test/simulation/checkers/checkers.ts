@@ -1,10 +1,12 @@
 import type { RunRecord } from '../run.ts';
 import { acknowledgedIsThere } from './acknowledgedIsThere.ts';
+import { assumptionsCanMatter } from './assumptionsCanMatter.ts';
 import { chainIsTheOldOne } from './chainIsTheOldOne.ts';
 import { contradictionIsReal } from './contradictionIsReal.ts';
 import { deniedIsNotThere } from './deniedIsNotThere.ts';
 import { installedIsStored } from './installedIsStored.ts';
 import { lossIsWithinThePlan } from './lossIsWithinThePlan.ts';
+import { noLogVanishes } from './noLogVanishes.ts';
 import { nothingNewerIsHidden } from './nothingNewerIsHidden.ts';
 import { nothingToDoIsTrue } from './nothingToDoIsTrue.ts';
 import { onceInTheLog } from './onceInTheLog.ts';
@@ -42,6 +44,8 @@ const CHECKERS: readonly Checker[] = [
   nothingToDoIsTrue,
   provenIsTheOnlyOne,
   contradictionIsReal,
+  noLogVanishes,
+  assumptionsCanMatter,
 ];
 
 /**
@@ -51,8 +55,8 @@ const CHECKERS: readonly Checker[] = [
 const AFTER_ROLLBACK: readonly Checker[] = [provenHidesNoSide, installedIsStored, deniedIsNotThere];
 
 export function checkAll(run: RunRecord): Violation[] {
-  const { rollback, mixedSteps } = run.world.scenario;
-  // A mixed history checks each plan and each accepted loss as it happens.
-  const checkers = mixedSteps > 0 ? [] : rollback ? AFTER_ROLLBACK : CHECKERS;
+  const { rollback, mixedSteps, editedSteps } = run.world.scenario;
+  // A history that runs in steps checks each plan and each accepted loss as it happens.
+  const checkers = mixedSteps + editedSteps > 0 ? [] : rollback ? AFTER_ROLLBACK : CHECKERS;
   return [...run.world.oracle.violations, ...checkers.flatMap((check) => [...check(run)])];
 }

@@ -1,6 +1,6 @@
 import { type Chain, extendChain, lastSegment, type Segment, trimChain } from '../../../src/core/chain.ts';
 import { type Descriptor, successorDescriptor, toSegment } from '../../../src/core/descriptor.ts';
-import type { Durability } from '../../../src/core/durability.ts';
+import type { Durability, Location } from '../../../src/core/durability.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import {
   clusterId,
@@ -31,12 +31,15 @@ export const LOG = logId('log');
 export interface Disk {
   readonly serverId: ServerId;
   readonly storeId: StoreId;
+  readonly location: Location;
   readonly loglets: readonly LogletState[];
   readonly trim?: LogTrim;
 }
 
 export interface State {
   readonly disks: readonly Disk[];
+  /** The servers that the configuration lacks. No client reaches them. */
+  readonly absent: Servers;
   readonly chain: Chain;
   /** The earlier values of the register, any of which can be restored. */
   readonly earlier: readonly Chain[];
@@ -53,15 +56,33 @@ export interface Placement {
   readonly durability: Durability;
   /** The smallest nodeset that the loglet allows for its successor. */
   readonly minNodesetSize: number;
+  readonly minZones: number;
 }
 
-export function createLog(servers: number, placement: Placement): State {
+export const ZONES = ['eu/a', 'eu/b'] as const;
+
+/** The servers in `elsewhere` are in the second zone. */
+export function createLog(
+  servers: number,
+  placement: Placement,
+  { elsewhere, absent }: { readonly elsewhere: Servers; readonly absent: Servers },
+): State {
   const disks = Array.from({ length: servers }, (_, at) => {
     const id = serverId(`s${at + 1}`);
-    return { serverId: id, storeId: storeId(`${id}-disk`), loglets: [] };
+    return {
+      serverId: id,
+      storeId: storeId(`${id}-disk`),
+      location: ZONES[has(elsewhere, at) ? 1 : 0],
+      loglets: [],
+    };
   });
   const descriptor: Descriptor = {
-    ...describe(disks, placement, 'A', disks),
+    ...describe(
+      disks,
+      placement,
+      'A',
+      disks.filter((_, at) => !has(absent, at)),
+    ),
     clusterId: CLUSTER,
     logId: LOG,
     index: 0,
@@ -82,7 +103,10 @@ export function createLog(servers: number, placement: Placement): State {
     isRepositoryRolledBack: false,
   };
   const chain = firstChain(descriptor);
-  return activate(install({ disks, chain, earlier: [], descriptors: [], truth }, chain, descriptor), 0);
+  return activate(
+    install({ disks, absent, chain, earlier: [], descriptors: [], truth }, chain, descriptor),
+    absent,
+  );
 }
 
 /**
@@ -184,7 +208,14 @@ export function trim(state: State, down: Servers): State {
 
 export function replaceDisks(state: State, servers: Servers): State {
   const disks = state.disks.map((disk, at) =>
-    has(servers, at) ? { serverId: disk.serverId, storeId: storeId(`${disk.storeId}+`), loglets: [] } : disk,
+    has(servers, at)
+      ? {
+          serverId: disk.serverId,
+          storeId: storeId(`${disk.storeId}+`),
+          location: disk.location,
+          loglets: [],
+        }
+      : disk,
   );
   return { ...state, disks };
 }
@@ -211,6 +242,7 @@ function install(state: State, chain: Chain, descriptor: Descriptor): State {
     // Any text that identifies the descriptor will do, and this one is much cheaper than a hash.
     descriptorDigest: [
       `${logletId} ${start} ${descriptor.chainVersion} ${nextRules[0]?.minNodesetSize}`,
+      `${nextRules[0]?.minZones} ${[descriptor, ...lineage].map((one) => one.nodeset.map((store) => store.location))}`,
       ...[nodeset, stores].map((list) => list.map((store) => store.storeId)),
       ...lineage.map((one) => `${one.logletId} ${one.start} ${one.nodeset.map((store) => store.storeId)}`),
     ].join('/'),
@@ -230,16 +262,16 @@ function install(state: State, chain: Chain, descriptor: Descriptor): State {
 }
 
 function describe(disks: readonly Disk[], placement: Placement, name: string, stores: Descriptor['stores']) {
-  const { durability, minNodesetSize } = placement;
-  const nodeset = disks.flatMap(({ serverId, storeId }, at) =>
-    has(placement.nodeset, at) ? { serverId, storeId, location: '' } : [],
+  const { durability, minNodesetSize, minZones } = placement;
+  const nodeset = disks.flatMap(({ serverId, storeId, location }, at) =>
+    has(placement.nodeset, at) ? { serverId, storeId, location } : [],
   );
   return {
     logletId: logletId(name),
     kind: 'native' as const,
     nodeset,
     durability,
-    nextRules: [{ durability, minNodesetSize, minZones: 0 }],
+    nextRules: [{ durability, minNodesetSize, minZones }],
     snapshots: { mode: 'off' as const },
     sequencer: { serverId: nodeset[0]?.serverId ?? serverId('s1'), incarnation: incarnation('run') },
     stores: stores.map(({ serverId, storeId }) => ({ serverId, storeId })),

@@ -1,5 +1,6 @@
-import type { Durability } from '../../../src/core/durability.ts';
+import { countZones, type Durability } from '../../../src/core/durability.ts';
 import { DisasterJudge } from './disasters.ts';
+import { SERVER_EDITS } from './edits.ts';
 import {
   activate,
   append,
@@ -16,6 +17,11 @@ export interface Bounds {
   readonly servers: number;
   readonly reconfigurations: number;
   readonly faults: number;
+  /**
+   * The number of edits of the configuration before the disaster. If it is set, the servers are in two zones,
+   * and the operator also edits the configuration after the disaster.
+   */
+  readonly edits?: number;
   readonly durability: Durability;
   /** The size of the first nodeset, and at first also the smallest that the rules allow. */
   readonly nodesetSize: number;
@@ -35,6 +41,9 @@ interface Node {
   readonly faults: number;
   /** The smallest nodeset that the configuration allows now. It is lowered by one at most once. */
   readonly minNodesetSize: number;
+  /** The number of zones that the configuration requires now. */
+  readonly minZones: number;
+  readonly edits: number;
   readonly isTrimmed: boolean;
   /** The renamings of the servers that leave the history so far unchanged. */
   readonly symmetries: readonly Renaming[];
@@ -49,12 +58,11 @@ type Renaming = readonly Servers[];
  * A history is a sequence of rounds, each with one reconfiguration. Each of the following counts as one
  * fault, however many servers it strikes: an append that some members miss, restoring an earlier register,
  * replacing disks after that, an outage during the round, and a client that dies before the activation. A
- * history may also have one trim and one change of the successor rule. Histories that differ only in the
- * names of the servers are visited once.
+ * history may also have one trim, one change of the smallest nodeset, and edits before any round. Histories
+ * that differ only in the names of the servers are visited once.
  */
 export function search(bounds: Bounds): SearchResult {
-  const { servers, durability, nodesetSize } = bounds;
-  const judge = new DisasterJudge();
+  const judge = new DisasterJudge(bounds.edits !== undefined);
   let states = 0;
   let counterexample: readonly string[] | undefined;
   const visit = (node: Node, rounds: number): void => {
@@ -64,18 +72,7 @@ export function search(bounds: Bounds): SearchResult {
     if (wrong !== undefined) counterexample = [...node.events, wrong];
     else if (rounds > 0) for (const next of playRound(node, bounds)) visit(next, rounds - 1);
   };
-  const nodeset = 2 ** nodesetSize - 1;
-  visit(
-    {
-      state: createLog(servers, { nodeset, durability, minNodesetSize: nodesetSize }),
-      events: [`The log starts in A on ${names(nodeset)}.`],
-      faults: 0,
-      minNodesetSize: nodesetSize,
-      isTrimmed: false,
-      symmetries: listRenamings(servers).filter((renaming) => renaming[nodeset] === nodeset),
-    },
-    bounds.reconfigurations,
-  );
+  for (const start of listStarts(bounds)) visit(start, bounds.reconfigurations);
   return {
     states,
     verdicts: judge.verdicts,
@@ -84,16 +81,68 @@ export function search(bounds: Bounds): SearchResult {
   };
 }
 
+/** With edits, any servers may be in the second zone, and one server may not have been added yet. */
+function* listStarts(bounds: Bounds): Iterable<Node> {
+  const { servers, durability, nodesetSize, edits } = bounds;
+  const nodeset = 2 ** nodesetSize - 1;
+  const rules = { minNodesetSize: nodesetSize, minZones: edits === undefined ? 0 : 2 };
+  const create = (elsewhere: Servers, absent: Servers) =>
+    createLog(servers, { nodeset, durability, ...rules }, { elsewhere, absent });
+  const plain: Node = {
+    ...rules,
+    state: create(0, 0),
+    events: [`The log starts in A on ${names(nodeset)}.`],
+    faults: 0,
+    edits: 0,
+    isTrimmed: false,
+    symmetries: listRenamings(servers).filter((renaming) => renaming[nodeset] === nodeset),
+  };
+  if (edits === undefined) return yield plain;
+  // The two zones are symmetric too, so the second one is never the larger.
+  const spansZones = (elsewhere: Servers) =>
+    ![0, nodeset].includes(elsewhere & nodeset) && listIndexes(elsewhere).length <= servers / 2;
+  const isSpare = (absent: Servers) => (absent & nodeset) === 0 && listIndexes(absent).length <= 1;
+  for (const [elsewhere, zoned] of chooseServers(plain, bounds, { isFault: false, filter: spansZones }))
+    for (const [absent, node] of chooseServers(zoned, bounds, { isFault: false, filter: isSpare })) {
+      const event = `In the second zone: ${names(elsewhere)}. Not configured: ${names(absent) || 'none'}.`;
+      yield tell({ ...node, state: create(elsewhere, absent) }, event);
+    }
+}
+
 function* playRound(start: Node, bounds: Bounds): Iterable<Node> {
-  for (const appended of withMissedAppend(start, bounds))
+  // A missed append changes only the tails, which no edit affects.
+  for (const appended of bounds.edits === undefined ? withMissedAppend(start, bounds) : [start])
     for (const restored of withOlderRegister(appended, bounds))
-      for (const configured of withLooserRule(restored, bounds))
-        for (const [down, node] of chooseServers(configured, bounds, { isFault: true }))
-          yield* withSuccessor(
-            down === 0 ? node : tell(node, `Down for this round: ${names(down)}.`),
-            down,
-            bounds,
-          );
+      for (const edited of withEdits(restored, bounds))
+        for (const configured of withLooserRule(edited, bounds)) yield* withOutage(configured, bounds);
+}
+
+function* withOutage(start: Node, bounds: Bounds): Iterable<Node> {
+  const { absent } = start.state;
+  const filter = (down: Servers) => (down & absent) === 0;
+  for (const [down, node] of chooseServers(start, bounds, { isFault: true, filter }))
+    yield* withSuccessor(
+      down === 0 ? node : tell(node, `Down for this round: ${names(down)}.`),
+      down | absent,
+      bounds,
+    );
+}
+
+function* withEdits(start: Node, bounds: Bounds): Iterable<Node> {
+  yield start;
+  if (start.edits === (bounds.edits ?? 0)) return;
+  const edits = start.edits + 1;
+  const minZones = 2 - start.minZones;
+  const event = `The configuration now requires ${minZones} zones.`;
+  yield* withEdits(tell({ ...start, edits, minZones }, event), bounds);
+  const filter = (servers: Servers) => listIndexes(servers).length === 1;
+  for (const [server, node] of chooseServers(start, bounds, { isFault: false, filter }))
+    for (const edit of SERVER_EDITS) {
+      const at = Math.log2(server);
+      const disk = node.state.disks[at];
+      const edited = disk && edit(node.state, at, disk);
+      if (edited) yield* withEdits(tell({ ...node, edits, state: edited[1] }, edited[0]), bounds);
+    }
 }
 
 function* withMissedAppend(start: Node, bounds: Bounds): Iterable<Node> {
@@ -124,19 +173,25 @@ function* withNewDisks(start: Node, bounds: Bounds): Iterable<Node> {
       : tell({ ...node, state: replaceDisks(node.state, replaced) }, `New disks: ${names(replaced)}.`);
 }
 
-function* withLooserRule(node: Node, { nodesetSize }: Bounds): Iterable<Node> {
+/** In a search with edits, this change counts as one of them. */
+function* withLooserRule(node: Node, { nodesetSize, edits }: Bounds): Iterable<Node> {
   yield node;
+  if (node.minNodesetSize !== nodesetSize || node.edits === edits) return;
   const minNodesetSize = nodesetSize - 1;
-  if (node.minNodesetSize === nodesetSize)
-    yield tell({ ...node, minNodesetSize }, `The configuration now allows a nodeset of ${minNodesetSize}.`);
+  const loosened = { ...node, minNodesetSize, edits: node.edits + Number(edits !== undefined) };
+  yield tell(loosened, `The configuration now allows a nodeset of ${minNodesetSize}.`);
 }
 
 function* withSuccessor(start: Node, down: Servers, bounds: Bounds): Iterable<Node> {
-  const size = start.state.chain.nextRules[0]?.minNodesetSize;
-  const filter = (nodeset: Servers) => (nodeset & down) === 0 && listIndexes(nodeset).length === size;
+  const [rule] = start.state.chain.nextRules;
+  const filter = (nodeset: Servers) =>
+    (nodeset & down) === 0 &&
+    listIndexes(nodeset).length === rule?.minNodesetSize &&
+    countZones(start.state.disks.filter((_, at) => has(nodeset, at))) >= rule.minZones;
   for (const [nodeset, node] of chooseServers(start, bounds, { isFault: false, filter })) {
-    const { minNodesetSize } = node;
-    const state = reconfigure(node.state, down, { nodeset, durability: bounds.durability, minNodesetSize });
+    const { minNodesetSize, minZones } = node;
+    const placement = { nodeset, durability: bounds.durability, minNodesetSize, minZones };
+    const state = reconfigure(node.state, down, placement);
     if (state === undefined) return;
     const how = state.chain.segments.at(-2)?.loss === undefined ? '' : ' with --accept-loss';
     const moved = `The log moves to ${state.descriptors.at(-1)?.logletId} on ${names(nodeset)}${how}.`;

@@ -23,9 +23,9 @@ export class MixedCluster {
   readonly endedByConsent = new Set<LogletId>();
   isRepositoryRolledBack = false;
 
-  constructor(world: World, log: LogId) {
+  constructor(world: World, log: LogId, rng = world.rng('mixed')) {
     this.world = world;
-    this.rng = world.rng('mixed');
+    this.rng = rng;
     this.log = log;
   }
 
@@ -123,6 +123,7 @@ export class MixedCluster {
     const trimmedAway = new Set<LogletId>();
     const retired = new Set<StoreId>();
     for (const { chain } of this.world.oracle.installed) {
+      if (chain.logId !== this.log) continue;
       for (const [at, { logletId, index, nodeset }] of chain.segments.entries()) {
         const predecessor = chain.segments[at - 1]?.logletId;
         if (!loglets.has(logletId)) loglets.set(logletId, { logletId, index, nodeset, predecessor });

@@ -43,11 +43,11 @@ export async function planForDisasters(cluster: MixedCluster): Promise<void> {
  * assumption.
  */
 export function checkPlan(
-  { world }: MixedCluster,
+  { world, log: logId }: MixedCluster,
   truth: Truth,
   { observation, plan }: { readonly observation: Observation; readonly plan: RebuildPlan },
 ): void {
-  const [log] = plan.logs;
+  const log = plan.logs.find((one) => one.logId === logId);
   if (log?.verdict !== 'proven') return;
   const printed = { plan: log, assumptions: plan.assumptions, observation };
   const entry = findOmitted(truth.entries, log).find((one) => findExcuse(truth, one, printed) === undefined);

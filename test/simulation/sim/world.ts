@@ -1,6 +1,6 @@
 import type { Chain, SnapshotPolicy } from '../../../src/core/chain.ts';
 import { exportedPayload } from '../../../src/core/codec/exportedEntry.ts';
-import type { SuccessorRule } from '../../../src/core/durability.ts';
+import type { Location, SuccessorRule } from '../../../src/core/durability.ts';
 import type { DrError } from '../../../src/core/errors.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
 import { compareGenerations, FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
@@ -57,6 +57,10 @@ export class World {
   readonly servers = new Map<ServerId, MemoryLogServer>();
   /** The ensemble for ZooKeeper loglets, if the scenario has one. */
   readonly ensemble: SimEnsemble | undefined;
+  /** The LogServers in the configuration, with the locations that it gives them. */
+  readonly configured = new Map<ServerId, Location>();
+  /** The operator's changes to the scenario's policy. */
+  editedPolicy: Partial<Pick<LogletPolicy, 'durability' | 'nodesetSize'>> = {};
   /** The successor rules in the configuration. */
   rules: readonly SuccessorRule[];
   readonly logIds: readonly LogId[];
@@ -222,13 +226,15 @@ export class World {
     return {
       durability,
       nodesetSize,
+      ...this.editedPolicy,
       nextRules: this.rules,
       snapshots: this.snapshotPolicy(),
     };
   }
 
   logServersFor(process: SimProcess): Map<ServerId, LogServer> {
-    const stores = [...this.serverList(), ...(this.ensemble ? [this.ensemble.storeFor(process)] : [])];
+    const servers = [...this.configured.keys()].map((id) => this.server(id));
+    const stores = [...servers, ...(this.ensemble ? [this.ensemble.storeFor(process)] : [])];
     return new Map(stores.map((store) => [store.serverId, this.#seenBy(process, store)]));
   }
 
@@ -277,7 +283,7 @@ export class World {
       name: 'simulated',
       logServers: this.logServersFor(process),
       locations: new Map([
-        ...this.serverList().map(({ serverId, disk }) => [serverId, disk.server.location] as const),
+        ...this.configured,
         ...(this.ensemble ? [[this.ensemble.serverId, this.ensemble.location] as const] : []),
       ]),
       ...(this.ensemble && { ensemble: this.ensemble }),
@@ -446,6 +452,7 @@ export class World {
     });
     this.#processes.set(id, process);
     this.servers.set(id, server);
+    this.configured.set(id, server.disk.server.location);
     this.watchDisk(id);
     return id;
   }

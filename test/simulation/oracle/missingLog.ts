@@ -1,0 +1,28 @@
+import type { LogId, ServerId } from '../../../src/core/ids.ts';
+import { isServerListBroken, wordsOf } from './provenLoss.ts';
+
+export const MISSING_LOG = '10 no log is missing without a warning';
+
+interface PrintedPlan {
+  readonly logs: readonly { readonly logId: LogId }[];
+  readonly assumptions: readonly string[];
+}
+
+/** A loglet that holds acknowledged entries. */
+interface Home {
+  readonly logId: LogId;
+  readonly nodeset: readonly { readonly serverId: ServerId }[];
+}
+
+/**
+ * Whether the plan lists the log, or says that a whole log may be missing on one of its servers. If the plan
+ * knows none of those servers, its assumption about the list of servers is the warning.
+ */
+export function isWarnedOf({ logs, assumptions }: PrintedPlan, { logId, nodeset }: Home): boolean {
+  if (logs.some((log) => log.logId === logId)) return true;
+  return assumptions.some((text) =>
+    /whole log may be missing/.test(text)
+      ? nodeset.some(({ serverId }) => wordsOf(text).has(serverId))
+      : nodeset.every((member) => isServerListBroken(text, member)),
+  );
+}
