@@ -4,7 +4,9 @@ import type { LogletState } from './logletState.ts';
 import { byName } from './logNames.ts';
 import { storesRetired } from './membership.ts';
 import { storesOfAnyLog } from './reconstruct/candidates.ts';
-import { once } from './reconstruct/order.ts';
+import { copiesOf, once } from './reconstruct/order.ts';
+import { logsIn } from './reconstruct/reconstruct.ts';
+import { listTrims } from './reconstruct/trim.ts';
 import { isInstalled } from './siblingCheck.ts';
 
 /** A log that a store has recorded, although no chain and no installed loglet of it was found. */
@@ -44,6 +46,18 @@ export const findMissingLogs = once((observation: Observation): MissingLogs => {
 export function listKnownLogs(observation: Observation): LogId[] {
   const recorded = listRecordedLogs(observation).map(({ logId }) => logId);
   return [...new Set([...listFoundLogs(observation), ...recorded])].sort(byName);
+}
+
+/** The logs of which more than the name is left: a chain, a copy of a loglet, or a trim point above 0. */
+export function listLogsWithEvidence(observation: Observation): LogId[] {
+  const { servers } = observation;
+  const nameOnly = findMissingLogs(observation).named.filter(
+    ({ logId }) =>
+      copiesOf(observation, logId).length === 0 &&
+      listTrims(logId, { servers, chains: [] }).every(({ trimPoint }) => trimPoint === 0n),
+  );
+  const ids = new Set(nameOnly.map(({ logId }) => logId));
+  return logsIn(observation).filter((logId) => !ids.has(logId));
 }
 
 /** The logs of which a chain or an installed loglet exists. */

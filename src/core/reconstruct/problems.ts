@@ -8,7 +8,6 @@ import { hostsOfOtherSide, mayBeTrimmedPast, setsThatWouldDecide, type Witnesses
 import type { EndOfChain } from './end.ts';
 import type { HiddenSibling } from './hiddenSiblings.ts';
 import type { LogletInfo, MergedLoglets } from './logletInfo.ts';
-import { nothingInstalled } from './nothingInstalled.ts';
 import { findOverruns, isDecidedLater, isTrimmedUpTo } from './overrun.ts';
 import type { SegmentVerdict } from './segments.ts';
 import type { TrimFinding } from './trim.ts';
@@ -295,9 +294,17 @@ function trimProblems({ trim, end }: ProblemInput): LogProblem[] {
   ];
 }
 
-function headProblems({ path, trim, logId, witnesses }: ProblemInput): LogProblem[] {
+function headProblems({ path, trim, logId }: ProblemInput): LogProblem[] {
   const [first] = path;
-  if (first === undefined) return [nothingInstalled(logId, witnesses)];
+  if (first === undefined) {
+    return [
+      {
+        kind: 'nothing installed',
+        weighs: 'unproven',
+        message: `No loglet of log ${logId} is known to have been installed.`,
+      },
+    ];
+  }
   const gap = path.find((info, index) => index > 0 && info.index !== (path[index - 1]?.index ?? 0) + 1);
   if (gap === undefined && (first.index === 0 || first.start <= trim.claimed)) return [];
   const below = gap ?? first;

@@ -52,15 +52,15 @@ describe('a log whose servers and register are all lost', () => {
     replaceDisks(cluster, SECOND_HALF);
     const [ops, into] = [operationsOn(cluster), new MemoryMetaStore()];
     const plan = await planned(ops, { into });
-    expect(plan.logs).toMatchObject([
-      { logId: LOG, verdict: 'proven', decision: 'install' },
-      { logId: OTHER, verdict: 'unproven', decision: 'nothing left', loss: { possiblyLost: [{ from: 0n }] } },
-    ]);
-    expect(rebuildText(plan)).toContain(
-      'The whole of log 4 is missing. It existed, according to s1, s2 and s3',
-    );
+    expect(plan).toMatchObject({
+      logs: [{ logId: LOG, verdict: 'proven', decision: 'install' }],
+      missingLogs: [{ logId: OTHER, recordedBy: FIRST_HALF }],
+    });
+    expect(rebuildText(plan)).toContain('Log 4: MISSING. Its name is recorded on s1, s2, s3,');
     expect(exitOfRebuild(plan)).toBe(EXIT.attention);
-    expect(restoredText(plan, await applied(ops, plan, { into }))).toMatch(/except for log 4.*NOT REBUILT/s);
+    expect(restoredText(plan, await applied(ops, plan, { into }))).toMatch(
+      /except for log 4.*MISSING, and not rebuilt/s,
+    );
   });
 
   it('is rebuilt when its servers return', async () => {
@@ -68,7 +68,7 @@ describe('a log whose servers and register are all lost', () => {
     for (const id of SECOND_HALF) cluster.server(id).kill();
     const [ops, into] = [operationsOn(cluster), new MemoryMetaStore()];
     const first = await planned(ops, { into });
-    expect(first.logs[1]?.wouldSettle).toEqual([['s4'], ['s5'], ['s6']]);
+    expect(rebuildText(first)).toContain('Bring back s4, s5, s6, and plan again.');
     await applied(ops, first, { into });
     for (const id of SECOND_HALF) cluster.server(id).restart();
     await applied(ops, await planned(ops, { into }), { into });

@@ -9,7 +9,7 @@ import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { start, wipe } from '../faults.ts';
 import type { MixedCluster } from '../mixed/cluster.ts';
 import { checkPlan, findInformed } from '../mixed/plans.ts';
-import { isWarnedOf, MISSING_LOG } from '../oracle/missingLog.ts';
+import { isNamed, isWarnedOf, MISSING_LOG } from '../oracle/missingLog.ts';
 import type { Rng } from '../sim/rng.ts';
 import { CLUSTER_ID, type World } from '../sim/world.ts';
 import { expected } from '../workload.ts';
@@ -85,7 +85,7 @@ function checkMentioned({ cluster, witnesses }: EditedLog, plan: RebuildPlan): v
   if (home !== undefined && !isWarnedOf(plan, { logId, nodeset: home.nodeset }))
     world.oracle.violate(MISSING_LOG, `the plan does not mention ${logId}`);
   const witness = plan.servers.find(({ storeId }) => storeId !== undefined && witnesses.has(storeId));
-  if (witness !== undefined && !plan.logs.some((log) => log.logId === logId))
+  if (witness !== undefined && !isNamed(plan, logId))
     world.oracle.violate('a missing log is named', `${witness.id} answers, but the plan lacks ${logId}`);
 }
 

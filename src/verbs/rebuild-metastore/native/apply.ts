@@ -320,6 +320,7 @@ const OVERTAKEN: ReadonlySet<string> = new Set(['E_STALE_GENERATION', 'E_FENCED'
 export function exitOfRebuild(plan: RebuildPlan): ExitCode {
   if (plan.logs.some(({ verdict, decision }) => verdict === 'contradiction' && decision !== 'left out'))
     return EXIT.refused;
+  if (plan.missingLogs !== undefined) return EXIT.attention;
   if (plan.logs.length === 0 && plan.unlistedLogsMayBeOn !== undefined) return EXIT.attention;
   const open = plan.logs.filter((log) => log.decision !== 'nothing to do');
   const isClear = open.every(

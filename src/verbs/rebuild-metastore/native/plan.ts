@@ -5,14 +5,14 @@ import type { Observation } from '../../../core/evidence.ts';
 import { outdated } from '../../../core/findings/outdated.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, RecoveryId } from '../../../core/ids.ts';
-import { findMissingLogs, type MissingLogs } from '../../../core/missingLogs.ts';
+import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/missingLogs.ts';
 import { recordedLocations } from '../../../core/pastLocations.ts';
 import type { Consent } from '../../../core/reconstruct/consent.ts';
 import { isDeadOnArrival, liveMembers } from '../../../core/reconstruct/end.ts';
 import { listSides } from '../../../core/reconstruct/holdings.ts';
 import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
 import { registerOf } from '../../../core/reconstruct/order.ts';
-import { logsIn, type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
+import { type Reconstruction, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { findRoomProblem } from '../../../core/registerSize.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { listAssumedZones } from './assumedZones.ts';
@@ -56,6 +56,7 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
   const generation = input.generation ?? nextGeneration(observation, input.recoveryId);
   const planned = planLogs(input, generation);
   const unseen = findUnseenPlaces(observation, planned);
+  const missingLogs = findMissingLogs(observation).named;
   return {
     schemaVersion: 1,
     kind: 'rebuild-metastore',
@@ -64,6 +65,7 @@ export function draftRebuild(input: PlanInput): Draft<RebuildPlan> {
     fenced: input.generation !== undefined,
     ...(input.reconfigure === true && { reconfigure: true as const }),
     assumptions: [...assumptions(input, planned, unseen), ...planned.flatMap(({ trusted }) => trusted)],
+    ...(missingLogs.length > 0 && { missingLogs }),
     ...(unseen && { unlistedLogsMayBeOn: [...unseen.unheard, ...unseen.newDisks].sort() }),
     consent: {
       acceptLoss: [...consent.acceptLoss].sort(),
@@ -143,7 +145,7 @@ function planEach(input: PlanInput, generation: Generation, forks: readonly LogP
   // The next recovery will not see a fork that this recovery resolves.
   const staying = forks.filter(({ decision }) => decision === 'refuse');
   const next = { stood: generation, forked: staying.map(({ logId }) => logId) };
-  return logsIn(observation).map((logId) => {
+  return listLogsWithEvidence(observation).map((logId) => {
     const rebuilt = reconstructLog(observation, logId, consent, now);
     const plan = planLog(input, generation, rebuilt);
     // Releasing the log from a destroyed repository is a change to apply, even if nothing else is wrong.

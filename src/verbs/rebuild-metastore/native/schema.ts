@@ -131,7 +131,14 @@ export const planSchema = z.strictObject({
   /** Every rebuilt log continues in a new loglet. */
   reconfigure: z.literal(true).exactOptional(),
   assumptions: z.array(z.string()),
-  /** Present if these servers, or their earlier disks, could hold a whole log that `logs` does not list. */
+  /**
+   * The logs that are known to have existed, and of which no reachable server holds an entry. `logs` lists such
+   * a log too only if more than its name is left, such as a trim point.
+   */
+  missingLogs: z
+    .array(z.strictObject({ logId: logIdSchema, recordedBy: z.array(serverIdSchema) }))
+    .exactOptional(),
+  /** Present if these servers, or their earlier disks, could hold a whole log that the plan does not name. */
   unlistedLogsMayBeOn: z.array(serverIdSchema).exactOptional(),
   consent: z.strictObject({
     acceptLoss: z.array(logIdSchema),

@@ -45,13 +45,26 @@ export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
     ...(isVerbose || plan.logs.length <= MOST_IN_FULL
       ? plan.logs.flatMap((log) => logText(log, isVerbose))
       : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
+    ...missingText(plan),
     ...(isIdle ? ['', ...idleText(plan)] : actionsText(plan)),
   ];
 }
 
+function missingText({ missingLogs = [], servers }: RebuildPlan): string[] {
+  if (missingLogs.length === 0) return [];
+  const silent = servers.flatMap(({ id, state }) => (state === 'silent' ? id : []));
+  const remedy = silent.length > 0 ? ` Bring back ${names(silent)}, and plan again.` : '';
+  const lines = missingLogs.map(({ logId, recordedBy }) => ({
+    logId,
+    text: `MISSING. Its name is recorded on ${names(recordedBy)}, but no reachable server holds its entries.${remedy}`,
+  }));
+  return ['', ...byLogs(lines)];
+}
+
 function idleText(plan: RebuildPlan): string[] {
   const isRight =
-    plan.unlistedLogsMayBeOn === undefined && plan.logs.every((log) => log.decision === 'nothing to do');
+    (plan.missingLogs ?? plan.unlistedLogsMayBeOn) === undefined &&
+    plan.logs.every((log) => log.decision === 'nothing to do');
   if (isRight) return ['Every register is correct: no action is needed.'];
   return ['There is no register to write.', ...unlistedText(plan)];
 }
@@ -269,7 +282,8 @@ export function nextForRebuild({ logs, consent }: RebuildPlan, typed: Typed): Ad
 export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): string {
   const open = [
     ...results.filter((log) => 'failed' in log),
-    ...plan.logs.filter(({ decision }) => decision === 'left out' || decision === 'nothing left'),
+    ...plan.logs.filter(({ decision }) => decision === 'left out'),
+    ...(plan.missingLogs ?? []),
   ];
   const but = open.length === 0 ? '' : `, except for ${logsText(open.map(({ logId }) => logId))}`;
   return [
@@ -283,7 +297,10 @@ export function restoredText(plan: RebuildPlan, results: readonly LogResult[]): 
 /**
  * Formats the result for each log. A log that was not rebuilt is listed with the command that explains why.
  */
-export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]): string[] {
+export function resultLines(
+  { logs, missingLogs = [] }: RebuildPlan,
+  results: readonly LogResult[],
+): string[] {
   const isShort = results.length > MOST_IN_FULL;
   const again = '`vlog-dr rebuild-metastore --from-loglets` shows what the log needs.';
   const restored = results.map((log) => {
@@ -301,9 +318,7 @@ export function resultLines({ logs }: RebuildPlan, results: readonly LogResult[]
   const left = logs.flatMap(({ logId, decision }) =>
     decision === 'left out' ? { logId, text: `LEFT OUT, and still without a register. ${again}` } : [],
   );
-  const missing = logs.flatMap(({ logId, decision }) =>
-    decision === 'nothing left' ? { logId, text: 'NOT REBUILT, because no reachable server holds it.' } : [],
-  );
+  const missing = missingLogs.map(({ logId }) => ({ logId, text: 'MISSING, and not rebuilt.' }));
   return byLogs([...restored, ...left, ...missing]);
 }
 
