@@ -63,8 +63,8 @@ steps:
     when: { finding: METASTORE_UNREACHABLE, answer: { members: gone } }
     why: >-
       Every survivor is copied first. The best copy is restored as a new cluster that old members cannot take over, and is
-      completed from the LogServers. Only then is the cluster opened at the old addresses, and members are added one at a
-      time. If vlog-dr cannot start the processes itself, it prints the commands for each host and waits until they take
+      completed from the LogServers. Only then is the cluster opened at the old addresses, on all of its
+      members. If vlog-dr cannot start the processes itself, it prints the commands for each host and waits until they take
       effect.
     command: force-new-cluster
     needs: { finding: METASTORE_UNREACHABLE, metaStoreKind: [etcd, zookeeper] }

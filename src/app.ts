@@ -15,6 +15,7 @@ import { nativeOnly } from './config/parse.ts';
 import { omitUndefined } from './core/compare.ts';
 import { refusal } from './core/errors.ts';
 import { parseDuration } from './core/quantities.ts';
+import type { MetaStoreAdmin } from './engines/metastore/admin.ts';
 import { connect, openMetaStoreAt, openRepositoryAt } from './engines/native/connect.ts';
 import { playbooksDir, RunsDirectory } from './plans/runs/directory.ts';
 import {
@@ -52,6 +53,7 @@ export async function createApp(
   };
   const context = await createContext(values, typed, io);
   const log = (line: string) => void io.stderr.write(`${line}\n`);
+  const admins = new WeakMap<AnyConfig, MetaStoreAdmin>();
   let config: Promise<AnyConfig> | undefined;
   const loadAny = () => {
     config ??= loadAnyConfig(values, io.env, io.cwd);
@@ -93,7 +95,7 @@ export async function createApp(
       return opened(restateClusterAt(address, readRequestTimeout(values), route));
     },
     openKubernetes: async (request) => {
-      const { discover } = await import('./engines/restate/nodes/drivers/kubernetes/discover.ts');
+      const { discover } = await import('./engines/restate/nodes/discoverPods.ts');
       const { GrpcRestateCluster } = await import('./engines/restate/restateCluster.ts');
       const discovery = opened(await discover(request, context));
       const { addresses, resolve } = discovery;
@@ -130,7 +132,10 @@ export async function createApp(
     },
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/metastore/openAdmin.ts');
-      return opened(await openMetaStoreAdmin(loaded, context));
+      // Planning and applying share the admin, so that hosts and survivors are not examined twice.
+      const admin = admins.get(loaded) ?? opened(await openMetaStoreAdmin(loaded, context));
+      admins.set(loaded, admin);
+      return admin;
     },
     openRegisterStoreAdmin: async (loaded) => {
       const { metaStore } = loaded;

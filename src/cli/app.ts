@@ -8,7 +8,7 @@ import type { Advice } from '../core/text.ts';
 import type { AnyConnection, Connection } from '../engines/connection.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../engines/metastore/admin.ts';
 import type { RegisterKeep, RestateCluster } from '../engines/restate/cluster.ts';
-import type { Discovery, DiscoveryRequest } from '../engines/restate/nodes/drivers/kubernetes/discover.ts';
+import type { Discovery, DiscoveryRequest } from '../engines/restate/nodes/discoverPods.ts';
 import type { ThrowAwayRestate } from '../engines/restate/nodes/throwAway.ts';
 import type { InventoryItem, LogServer, StoppedServer } from '../log/logServer.ts';
 import type { MetaStore } from '../log/metaStore.ts';

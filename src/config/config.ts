@@ -2,7 +2,7 @@ import type { Durability, Location } from '../core/durability.ts';
 import type { ClusterId, ServerId } from '../core/ids.ts';
 import type { Tolerance } from '../core/placement/tolerance.ts';
 import type { MemberConfig } from './members.ts';
-import type { EtcdConfigInput, ZooKeeperMetaStoreConfig } from './schema/metaStore.ts';
+import type { EtcdConfigInput, ZooKeeperConfigInput } from './schema/metaStore.ts';
 import type { RepositoryConfigInput } from './schema/repository.ts';
 import type { RestateConfigInput } from './schema/restate.ts';
 
@@ -72,11 +72,20 @@ export type MetaStoreConfig =
   /** Its URL always has a path. */
   | ZooKeeperMetaStoreConfig;
 
-export type EtcdConfig = Omit<EtcdConfigInput, 'members'> & {
+export type EtcdConfig = Omit<EtcdConfigInput, 'members' | 'processControl'> & {
+  readonly processControl?: MemberProcessControl;
   /** The prefix of all keys. It begins with a slash and does not end with one. */
   readonly prefix: string;
   /** The members, if the configuration lists them. They are needed to recover from a lost majority. */
-  readonly members?: readonly MemberConfig[];
+  readonly members?: readonly EtcdMemberConfig[];
+};
+
+/** Plans store only the `MemberConfig`, so a resumed run uses the current settings of a member's host. */
+export type EtcdMemberConfig = MemberConfig &
+  Pick<NonNullable<EtcdConfigInput['members']>[number], 'host' | 'unit' | 'pod' | 'walDir'>;
+
+export type ZooKeeperMetaStoreConfig = Omit<ZooKeeperConfigInput, 'processControl'> & {
+  readonly processControl?: MemberProcessControl;
 };
 
 export type RepositoryConfig = RepositoryConfigInput & {
@@ -119,12 +128,16 @@ export interface RestateConfig extends CommonConfig {
 }
 
 export type ProcessControl = SystemdControl | DockerControl | KubernetesControl | HooksControl;
+export type MemberProcessControl = Exclude<ProcessControl, DockerControl>;
 
 type ControlInput<Kind> = Extract<RestateConfigInput['processControl'], { readonly kind: Kind }>;
 
 export type SystemdControl = ControlInput<'systemd'> & { readonly unit: string };
 export type DockerControl = ControlInput<'docker'>;
-export type KubernetesControl = ControlInput<'kubernetes'> & { readonly namespace: string };
+export type KubernetesControl = ControlInput<'kubernetes'> & {
+  readonly namespace: string;
+  readonly helperImage?: string;
+};
 /** The hooks run in `directory`, which holds the configuration file. */
 export type HooksControl = ControlInput<'hooks'> & { readonly directory: string };
 export type SshConfig = NonNullable<SystemdControl['ssh']>;

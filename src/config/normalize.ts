@@ -7,13 +7,13 @@ import type {
   ConfigProblem,
   CredentialFiles,
   EtcdConfig,
+  EtcdMemberConfig,
   MetaStoreConfig,
-  ProcessControl,
   RepositoryConfig,
   RestateConfig,
 } from './config.ts';
-import type { MemberConfig } from './members.ts';
 import { describeValue } from './problems.ts';
+import { resolveMemberControl, resolveNodeControl } from './processControl.ts';
 import { ADDRESS_FORMS, isDialable } from './restateAddresses.ts';
 import type { EtcdConfigInput } from './schema/metaStore.ts';
 import type { ClusterConfigInput } from './schema/native.ts';
@@ -211,7 +211,7 @@ export function metaStoreAt(
 const ETCD_PATHS = ['caFile', 'certFile', 'keyFile', 'passwordFile', 'localRunDir'] as const;
 
 function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context): EtcdConfig {
-  const { members, ...rest } = etcd;
+  const { members, processControl, ...rest } = etcd;
   // A member's path is resolved locally only if the members run on this machine.
   const there = (path: string) => (etcd.localRunDir === undefined ? path : context.resolveFromFile(path));
   return {
@@ -219,6 +219,9 @@ function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context)
     ...rest,
     ...pathsIn(etcd, ETCD_PATHS, context.resolveFromFile),
     endpoints: etcd.endpoints.map(bare),
+    ...(processControl && {
+      processControl: resolveMemberControl(processControl, 'etcd', context.resolveFromFile),
+    }),
     ...(members && { members: members.map((member) => resolveMember(member, there)) }),
   };
 }
@@ -227,14 +230,14 @@ function resolveEtcd(etcd: EtcdConfigInput, clusterId: string, context: Context)
 function resolveMember(
   { tls, ...member }: NonNullable<EtcdConfigInput['members']>[number],
   there: (path: string) => string,
-): MemberConfig {
+): EtcdMemberConfig {
   const { certFile = '', keyFile = '', caFile } = tls ?? {};
   const between = { peerCertFile: certFile, peerKeyFile: keyFile, ...(caFile && { peerCaFile: caFile }) };
   return {
     ...member,
     clientUrl: bare(member.clientUrl),
     peerUrl: bare(member.peerUrl),
-    ...pathsIn(member, ['dataDir'], there),
+    ...pathsIn(member, ['dataDir', 'walDir'], there),
     ...(tls && { tls: mapValues({ ...between, ...tls }, there) }),
   };
 }
@@ -320,7 +323,7 @@ export function normalizeRestate(
     addresses,
     ...(input.dial && { dial: input.dial }),
     metaStore: resolveRestateStore(input, overrides.metaStore, context, problems),
-    processControl: resolveProcessControl(input, file),
+    processControl: resolveNodeControl(input, file),
     nodes: nodes.map((node) => ({
       ...node,
       address: bare(node.address),
@@ -338,19 +341,6 @@ export function normalizeRestate(
     ...localPaths(input, overrides, context),
     ...(Object.keys(tls).length > 0 && { tls }),
   };
-}
-
-function resolveProcessControl(
-  { processControl: control = { kind: 'systemd' }, cluster }: RestateConfigInput,
-  file: (path: string) => string,
-): ProcessControl {
-  if (control.kind === 'hooks') return { ...control, directory: file('.') };
-  if (control.kind === 'kubernetes')
-    return { namespace: cluster.name, ...control, ...pathsIn(control, ['kubeconfig'], file) };
-  const ssh = control.ssh && {
-    ssh: { ...control.ssh, ...pathsIn(control.ssh, ['identityFile', 'configFile'], file) },
-  };
-  return control.kind === 'docker' ? { ...control, ...ssh } : { unit: 'restate-server', ...control, ...ssh };
 }
 
 function resolveRestateStore(

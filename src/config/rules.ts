@@ -218,6 +218,9 @@ function etcdProblems(etcd: Omit<EtcdConfig, 'prefix'>): ConfigProblem[] {
     ...members.flatMap((member, index) => memberTlsProblems(etcd, member, index)),
     ...both('certFile', 'keyFile'),
     ...both('username', 'passwordFile'),
+    ...(etcd.localRunDir !== undefined && etcd.processControl !== undefined
+      ? [{ path: 'metaStore', expected: 'either localRunDir or processControl', received: 'both' }]
+      : []),
   ];
 }
 

@@ -1,9 +1,13 @@
 import { formatServer, formatZooKeeperUrl, parseZooKeeperUrl } from '../log/zookeeper/address.ts';
-import type { ConfigProblem, MetaStoreConfig } from './config.ts';
+import type { ConfigProblem, MetaStoreConfig, ZooKeeperMetaStoreConfig } from './config.ts';
 import { describeValue } from './problems.ts';
-import type { ZooKeeperMetaStoreConfig } from './schema/metaStore.ts';
+import { resolveMemberControl } from './processControl.ts';
+import type { ZooKeeperConfigInput } from './schema/metaStore.ts';
 
-export type ZooKeeperMemberConfig = NonNullable<ZooKeeperMetaStoreConfig['members']>[number];
+export type ZooKeeperMemberConfig = NonNullable<ZooKeeperMetaStoreConfig['members']>[number] & {
+  /** False for a standalone server. */
+  readonly hasPeers: boolean;
+};
 
 const PATHS = ['caFile', 'certFile', 'keyFile', 'passwordFile', 'localRunDir'] as const;
 /** A write names the path about a dozen times, and only a fixed part of a request is reserved for that. */
@@ -11,7 +15,7 @@ const LONGEST_ROOT = 512;
 
 /** Applies the default path, and makes file paths absolute. */
 export function resolveZooKeeper(
-  input: ZooKeeperMetaStoreConfig,
+  { processControl, ...input }: ZooKeeperConfigInput,
   clusterId: string,
   resolve: (path: string) => string,
 ): ZooKeeperMetaStoreConfig {
@@ -26,7 +30,10 @@ export function resolveZooKeeper(
   return {
     ...resolveAll(input, PATHS),
     url: withDefaultPath(input.url, clusterId),
-    ...(members && { members: members.map((member) => resolveAll(member, ['dataDir', 'configFile'])) }),
+    ...(members && {
+      members: members.map((member) => resolveAll(member, ['dataDir', 'dataLogDir', 'configFile'])),
+    }),
+    ...(processControl && { processControl: resolveMemberControl(processControl, 'zookeeper', resolve) }),
   };
 }
 
@@ -61,9 +68,11 @@ export function listZooKeeperMembers({
   url,
   members = [],
 }: ZooKeeperMetaStoreConfig): ZooKeeperMemberConfig[] {
-  return parseZooKeeperUrl(url)
-    .servers.map(formatServer)
-    .map((address) => members.find((member) => member.address === address) ?? { name: address, address });
+  const addresses = parseZooKeeperUrl(url).servers.map(formatServer);
+  return addresses.map((address) => ({
+    ...(members.find((member) => member.address === address) ?? { name: address, address }),
+    hasPeers: addresses.length > 1,
+  }));
 }
 
 export function findZooKeeperProblems(config: ZooKeeperMetaStoreConfig): ConfigProblem[] {
@@ -98,6 +107,12 @@ export function findZooKeeperProblems(config: ZooKeeperMetaStoreConfig): ConfigP
     const first = members.findIndex((other) => other.name === name || other.address === address);
     expect(first === index, path, 'a unique name and address', describeValue(name));
   }
+  expect(
+    localRunDir === undefined || config.processControl === undefined,
+    '',
+    'either localRunDir or processControl',
+    'both',
+  );
   const incomplete = listZooKeeperMembers(config).find(
     ({ dataDir, configFile, myid }) => !(dataDir && configFile && myid),
   );

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
-import type { CredentialFiles, EtcdConfig } from '../config/config.ts';
-import type { ZooKeeperMetaStoreConfig } from '../config/schema/metaStore.ts';
+import type { CredentialFiles, EtcdConfig, ZooKeeperMetaStoreConfig } from '../config/config.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError } from '../core/errors.ts';
 import type { Credentials } from '../log/http/connection.ts';

@@ -46,6 +46,9 @@ interface Schema {
 function rows(schema: Schema, path = ''): string[] {
   const variants = schema.oneOf ?? schema.anyOf;
   if (variants !== undefined) return variants.flatMap((variant) => rows(variant, path));
+  // The rows for etcd already describe these keys.
+  const isRepeated = (key: string) =>
+    key === 'processControl' && schema.properties?.kind?.const === 'zookeeper';
   if (schema.items !== undefined) return rows(schema.items, `${path.slice(0, -1)}[].`);
   return Object.entries(schema.properties ?? {}).flatMap(([key, value]) => {
     const silent = Object.entries(partsOf(value)).filter(([, part]) => textOf(part) === '');
@@ -54,7 +57,10 @@ function rows(schema: Schema, path = ''): string[] {
       .filter((part) => part !== '')
       .join(' ');
     const name = schema.required?.includes(key) ? `**\`${path}${key}\`**` : `\`${path}${key}\``;
-    return [...(text === '' ? [] : [`| ${name} | ${text} |`]), ...rows(value, `${path}${key}.`)];
+    return [
+      ...(text === '' ? [] : [`| ${name} | ${text} |`]),
+      ...(isRepeated(key) ? [] : rows(value, `${path}${key}.`)),
+    ];
   });
 }
 

@@ -107,7 +107,11 @@ export function lineReporter(terminal: Terminal): Reporter {
         failed: (detail) => say(paint(terminal, 'red', '✗'), withDetail(title, detail)),
       };
     },
-    note: (message) => say('·', fitted(message, narrower)),
+    note: (message) => {
+      // The indented lines of a note are commands to paste, and a line break would split them.
+      const [text = '', ...commands] = message.split(/\n(?= {4})/);
+      say('·', [fitted(text, narrower), ...commands].join('\n'));
+    },
     warn: (message) => say(paint(terminal, 'yellow', '!'), fitted(message, narrower)),
     text: (lines) => terminal.write(`${fitted(lines, terminal)}\n`),
   };

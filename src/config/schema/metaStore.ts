@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
 import { findZooKeeperUrlProblem } from '../../log/zookeeper/address.ts';
+import { memberControlSchema, sshWord, unitName } from './processControl.ts';
 import { LOCAL_RUN_DIR, name, path, url } from './values.ts';
 
 // These are functions because the JSON Schema would refer to a shared value instead of describing it in
@@ -13,6 +14,11 @@ const tlsFiles = () => ({
 const memberPlace = () => ({
   dataDir: path.exactOptional().describe('The data directory on the machine of that member.'),
   location: z.string().min(1).exactOptional().describe('The location of the member, as `region/zone/rack`.'),
+  host: sshWord
+    .exactOptional()
+    .describe("The host name or alias for ssh and hooks. Default: the host in the member's address."),
+  unit: unitName.exactOptional().describe('The systemd unit, if it differs from `processControl.unit`.'),
+  pod: name.exactOptional().describe('The Kubernetes pod, if its name differs from that of the member.'),
 });
 const sizeLimit = () => z.number().int().min(65_536).max(1_073_741_824).exactOptional();
 
@@ -46,6 +52,7 @@ export const etcdMetaStoreSchema = z.strictObject({
         clientUrl: url,
         peerUrl: url,
         ...memberPlace(),
+        walDir: path.exactOptional().describe("The member's `--wal-dir`, if it has one."),
         tls: z
           .strictObject({
             certFile: path,
@@ -65,6 +72,7 @@ export const etcdMetaStoreSchema = z.strictObject({
     .max(64)
     .exactOptional()
     .describe('For `force-new-cluster`: the members, in the order in which to add them.'),
+  processControl: memberControlSchema(),
   localRunDir: path.exactOptional().describe(LOCAL_RUN_DIR),
 });
 
@@ -96,23 +104,27 @@ export const zooKeeperMetaStoreSchema = z.strictObject({
         ...memberPlace(),
         configFile: path
           .exactOptional()
-          .describe('With `localRunDir`: the `zoo.cfg` with which to start the member.'),
+          .describe("The member's `zoo.cfg`. Default: `/etc/zookeeper/conf/zoo.cfg`."),
+        dataLogDir: path
+          .exactOptional()
+          .describe("The member's `dataLogDir`, if it cannot be read from `configFile`."),
         myid: z
           .number()
           .int()
           .min(1)
           .max(255)
           .exactOptional()
-          .describe('With `localRunDir`: the server id of the member.'),
+          .describe('The server id of the member, if it cannot be read from `configFile`.'),
       }),
     )
     .max(64)
     .exactOptional()
     .describe('For `force-new-cluster` and `place`: details of the members in `url`.'),
+  processControl: memberControlSchema(),
   localRunDir: path.exactOptional().describe(LOCAL_RUN_DIR),
 });
 
-export type ZooKeeperMetaStoreConfig = Frozen<z.infer<typeof zooKeeperMetaStoreSchema>>;
+export type ZooKeeperConfigInput = Frozen<z.infer<typeof zooKeeperMetaStoreSchema>>;
 
 export const ensembleSchema = z.strictObject({
   id: name.exactOptional().describe('The name by which commands refer to the ensemble. Default: `zk`.'),

@@ -2,78 +2,9 @@ import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
 import { parseDuration, SECOND_MS } from '../../core/quantities.ts';
 import { etcdMetaStoreSchema } from './metaStore.ts';
+import { processControlSchema, sshWord, unitName } from './processControl.ts';
 import { repositorySchema } from './repository.ts';
 import { LOCAL_RUN_DIR, name, PLAYBOOKS, path, STATE_DIR, timeoutsSchema, url } from './values.ts';
-
-const unitName = z.string().regex(/^[A-Za-z0-9:_.@-]{1,256}$/, 'a systemd unit name');
-
-/** ssh substitutes these words into the `ProxyCommand` of its configuration, which a shell runs. */
-const sshWord = z.string().regex(/^\w[\w.:@-]{0,254}$/, 'letters, digits, and any of . : @ - _');
-
-const automatic = z
-  .boolean()
-  .exactOptional()
-  .describe('Whether vlog-dr carries out the steps itself, instead of printing commands. Default: false.');
-
-const sudo = z
-  .boolean()
-  .exactOptional()
-  .describe('Whether to run every command with `sudo -n`. Default: false.');
-
-const sshSchema = z.strictObject({
-  user: sshWord.exactOptional().describe('The user on the hosts of the nodes.'),
-  port: z.number().int().min(1).max(65_535).exactOptional().describe('The port of sshd.'),
-  identityFile: path.exactOptional().describe('The private key.'),
-  configFile: path.exactOptional().describe('The configuration file of ssh. Default: `~/.ssh/config`.'),
-});
-
-const hook = z.array(path, 'a list: the program, then its arguments').min(1);
-
-const processControlSchema = z.discriminatedUnion(
-  'kind',
-  [
-    z.strictObject({
-      kind: z.literal('systemd'),
-      automatic,
-      unit: unitName.exactOptional().describe('The systemd unit. Default: `restate-server`.'),
-      userUnit: z.boolean().exactOptional().describe('Whether to use `systemctl --user`. Default: false.'),
-      ssh: sshSchema.exactOptional().describe("Settings that override ssh's own configuration."),
-      sudo,
-    }),
-    z.strictObject({
-      kind: z.literal('docker'),
-      automatic,
-      ssh: sshSchema
-        .exactOptional()
-        .describe("If set, even to `{}`, `docker` runs on each node's host instead of this machine."),
-      sudo,
-    }),
-    z.strictObject({
-      kind: z.literal('kubernetes'),
-      automatic,
-      namespace: name.exactOptional().describe("The namespace of the nodes. Default: the cluster's name."),
-      context: path.exactOptional().describe('The kubeconfig context. Default: the current one.'),
-      kubeconfig: path.exactOptional().describe('The kubeconfig file. Default: the one that kubectl uses.'),
-      portForward: z
-        .boolean()
-        .exactOptional()
-        .describe('Whether to reach the nodes through the API server. Default: false.'),
-      operatorNamespace: name
-        .exactOptional()
-        .describe("Ignored, because Restate's operator is never changed."),
-    }),
-    z.strictObject({
-      kind: z.literal('hooks'),
-      status: hook.describe('A command that prints `running`, `stopped` or `unreachable`.'),
-      stop: hook.describe('A command that stops the node, so that it stays stopped.'),
-      start: hook.describe('A command that starts the node.'),
-      shell: hook.describe(
-        "A command that runs `sh` with access to the node's directory, and passes on its input.",
-      ),
-    }),
-  ],
-  'systemd, docker, kubernetes or hooks',
-);
 
 /**
  * A Restate cluster. Its logs are not configured here, because vlog-dr reads their settings from the nodes.

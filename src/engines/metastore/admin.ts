@@ -23,13 +23,44 @@ export interface MemberStatus extends MemberConfig {
    * `false` for a learner, which has the data but no vote. Its state is `alone`, even while the others serve.
    */
   readonly isVoter?: false;
+  /** The peer addresses of voting members that have never started. They count as voters, but have no data. */
+  readonly unstarted?: readonly string[];
   /** Present if the member runs on this machine and its process is known to have exited. */
   readonly ended?: true;
   readonly detail?: string;
 }
 
+/** A member's host, and what a recovery would change there. */
+export const memberHostSchema = z.strictObject({
+  name: z.string(),
+  host: z.string(),
+  /**
+   * `ready`, `down` and `blocked` are the results of an inspection. An `unchecked` host is left to the
+   * operator, and its details come from the configuration.
+   */
+  state: z.enum(['ready', 'down', 'blocked', 'unchecked']),
+  /** The driver, such as `systemd over ssh`. */
+  through: z.string().exactOptional(),
+  /** Why the host is `down` or `blocked`. */
+  obstacle: z.string().exactOptional(),
+  service: z.string().exactOptional(),
+  dataDir: z.string().exactOptional(),
+  /** The separate directory of the write-ahead log or transaction log. */
+  logDir: z.string().exactOptional(),
+  /** The user who gets the new files. */
+  owner: z.string().exactOptional(),
+  hasData: z.boolean().exactOptional(),
+  /** Whether the service starts at boot. */
+  isEnabled: z.boolean().exactOptional(),
+});
+export type MemberHost = Frozen<z.infer<typeof memberHostSchema>>;
+
+export function describeObstacles(hosts: readonly MemberHost[]): string {
+  return hosts.map(({ name, obstacle }) => `${name} (${obstacle})`).join(', ');
+}
+
 /**
- * A possible source of surviving data: a member that answers (by name), or a path that the operator gives.
+ * A possible source of surviving data: a member (by name), or a path that the operator gives.
  */
 export interface SurvivorSource {
   readonly origin: 'member' | 'data directory' | 'snapshot';
@@ -57,13 +88,15 @@ export type SurvivorContents = SurvivorCopy & { readonly chains: readonly Chain[
 export type SurvivorSet = SurvivorCopy & { readonly registers: RegisterSet };
 
 /**
- * A new one-member cluster. It has a new token, so its members and those of an older cluster cannot join each
+ * A new cluster. It has a new token, so its members and those of an older cluster cannot join each
  * other.
  */
 export interface NewCluster {
   readonly runId: string;
   readonly token: string;
   readonly first: MemberConfig;
+  /** The members that start together with the first one, from the same data. */
+  readonly cofounders: readonly MemberConfig[];
   /** A survivor of which this run has saved a copy. If absent, the cluster starts empty. */
   readonly from?: SurvivorSource;
 }
@@ -82,6 +115,11 @@ export interface Joined {
 export const startedMemberSchema = z.strictObject({ name: z.string(), movedTo: z.string().exactOptional() });
 export type StartedMember = Frozen<z.infer<typeof startedMemberSchema>>;
 
+export const openedClusterSchema = startedMemberSchema.extend({
+  cofounders: z.array(startedMemberSchema).exactOptional(),
+});
+export type OpenedCluster = Frozen<z.infer<typeof openedClusterSchema>>;
+
 /**
  * Manages the processes and data directories of a MetaStore's members, for recovery from a lost majority. It
  * makes no decisions. Every call is idempotent within a run, even after a crash partway through the call. It
@@ -99,12 +137,15 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   /** Asks every configured address. Changes nothing. */
   observe(): Promise<readonly MemberStatus[]>;
 
+  /** Inspects the members' hosts. Returns none if the members run on this machine. Changes nothing. */
+  inspectHosts(): Promise<readonly MemberHost[]>;
+
   /**
-   * Finds survivors on this machine that the operator has not named. It looks in the data directories of
-   * these members, and in the copies saved by the last run that stopped before opening its cluster. Those
+   * Finds survivors that the operator has not named. It looks in the data directories of these members, if it
+   * can reach them, and in the copies saved by the last run that stopped before opening its cluster. Those
    * copies matter because that run may already have moved the only survivor aside.
    */
-  leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
+  findUnnamed(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]>;
 
   /**
    * Copies a survivor and reads the copy. The original is never opened. With `keep` the copy stays in that
@@ -120,10 +161,10 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   isolated<T>(cluster: NewCluster, use: (registers: Registers) => Promise<T>): Promise<Isolated<T>>;
 
   /**
-   * Stops any process on this member's addresses, and starts the saved cluster there. The old data is moved,
-   * not deleted.
+   * Stops any process on the addresses of the first member and its cofounders, and starts the saved cluster
+   * there. The old data is moved, not deleted.
    */
-  open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember>;
+  open(cluster: NewCluster & { readonly clusterId: string }): Promise<OpenedCluster>;
 
   /**
    * Adds one member to the serving cluster. The member has no vote until it has caught up, so a wrong address

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { Config, EtcdConfig, RestateConfig } from '../../config/config.ts';
 import type { MemberConfig } from '../../config/members.ts';
+import { listZooKeeperMembers } from '../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -10,7 +11,9 @@ import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gatew
 import type { Clock, Reporter } from '../../system/ports.ts';
 import { etcdOptions, zooKeeperOptions } from '../credentials.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
+import { ETCD_ON_HOST } from './etcd/onHost.ts';
 import { chainsIn, type Engine, registersIn } from './etcd/options.ts';
+import { openMemberHosts } from './hosts/open.ts';
 
 interface Context {
   readonly clock: Clock;
@@ -22,10 +25,17 @@ export async function openMetaStoreAdmin(config: Config, context: Context): Prom
   const { metaStore, cluster, timeouts } = config;
   if (metaStore.kind === 'zookeeper') {
     const { ZooKeeperAdmin } = await import('./zookeeper/zooKeeperAdmin.ts');
+    const { ZOOKEEPER_ON_HOST } = await import('./zookeeper/onHost.ts');
     const driver = zooKeeperOptions(metaStore, { clusterId: cluster.id, timeoutMs: timeouts.requestMs });
     return new ZooKeeperAdmin({
       ...context,
       config: metaStore,
+      openHosts: await openMemberHosts(
+        metaStore.processControl,
+        ZOOKEEPER_ON_HOST,
+        listZooKeeperMembers(metaStore),
+        context,
+      ),
       driver,
       logletUrl: config.zookeeper?.url,
       workDir: join(config.stateDir, 'force-new-cluster'),
@@ -49,7 +59,7 @@ export async function openMetaStoreAdmin(config: Config, context: Context): Prom
     },
   };
   const members = isEtcd ? membersOf(config, metaStore) : [];
-  const options = { ...context, members, ...optionsOf(config, etcd, reach) };
+  const options = { ...context, members, ...(await optionsOf(config, etcd, reach, context)) };
   const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, isEtcd ? 'etcd' : 'file');
 }
@@ -69,22 +79,28 @@ export async function openRegisterStoreAdmin(
       return { held: { registers }, problems, keys: await store.countOf(registers) };
     },
   };
-  const options = { ...context, members: membersOf(config, etcd), ...optionsOf(config, etcd, reach) };
+  const options = {
+    ...context,
+    members: membersOf(config, etcd),
+    ...(await optionsOf(config, etcd, reach, context)),
+  };
   const { EtcdAdmin } = await import('./etcd/etcdAdmin.ts');
   return new EtcdAdmin(options, engine, 'etcd');
 }
 
 /** The options for connecting to members and their copies, with the configured user and certificates. */
-function optionsOf(
+async function optionsOf(
   { stateDir }: Pick<Config, 'stateDir'>,
   etcd: Omit<EtcdConfig, 'prefix'>,
   reach: GatewayOptions,
+  context: Context,
 ) {
   const { caFile, certFile, keyFile, maxRequestBytes, localRunDir } = etcd;
   const files = { ETCDCTL_CACERT: caFile, ETCDCTL_CERT: certFile, ETCDCTL_KEY: keyFile };
   const { user } = reach;
   return {
     workDir: join(stateDir, 'force-new-cluster'),
+    openHosts: await openMemberHosts(etcd.processControl, ETCD_ON_HOST, etcd.members ?? [], context),
     openGateway: (endpoint: string) => new EtcdGateway({ ...reach, endpoints: [endpoint] }),
     credentials: omitUndefined({ ...files, ETCDCTL_USER: user && `${user.name}:${user.password}` }),
     ...omitUndefined({ maxRequestBytes, localRunDir }),

@@ -1,6 +1,7 @@
 import { ascending } from '../../core/compare.ts';
 import { DrError, isPortError, refusal } from '../../core/errors.ts';
 import type {
+  MemberHost,
   MemberStatus,
   MetaStoreAdmin,
   RegisterStoreAdmin,
@@ -9,6 +10,7 @@ import type {
   SurvivorSet,
   SurvivorSource,
 } from './admin.ts';
+import { describeObstacles } from './admin.ts';
 
 /** A survivor that was found, with its contents or the reason why it cannot be read. */
 export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSource {
@@ -16,13 +18,40 @@ export interface FoundSurvivor<Contents = SurvivorContents> extends SurvivorSour
   readonly problem?: string;
 }
 
-type Reading<Contents> = Pick<MetaStoreAdmin<unknown, Contents>, 'read' | 'leftHere'>;
+type Reading<Contents> = Pick<MetaStoreAdmin<unknown, Contents>, 'read' | 'findUnnamed' | 'inspectHosts'>;
+
+/** Inspects the hosts that a recovery may have to change, and reads the survivors. */
+export async function inspectRemains<Contents extends SurvivorCopy>(
+  admin: Reading<Contents>,
+  status: Pick<EtcdRemains, 'members' | 'serving'>,
+  given: readonly SurvivorSource[],
+): Promise<{ hosts: readonly MemberHost[]; survivors: FoundSurvivor<Contents>[] }> {
+  const isWhole = status.serving.length === status.members.length;
+  const [hosts, survivors] = await Promise.all([
+    isWhole ? [] : admin.inspectHosts(),
+    readSurvivors(admin, status, given),
+  ]);
+  const hasData = status.serving.length > 0 || survivors.some(({ contents }) => contents?.sound);
+  const obstacles = hosts.flatMap((host) => {
+    if (host.state === 'blocked') return [host];
+    const problem = survivors.find(({ name }) => host.hasData && name === host.name)?.problem;
+    return problem === undefined ? [] : [{ ...host, obstacle: problem }];
+  });
+  if (hasData || obstacles.length === 0) return { hosts, survivors };
+  // A wrong key or a broken connection must fail the command, not lead to a recovery from nothing.
+  throw refusal('E_NODE_CONTROL', {
+    message: `No surviving data could be read, but some may be on ${describeObstacles(obstacles)}.`,
+    hint:
+      'Fix the cause and repeat the command, or pass a copy of the data with --data-dir. ' +
+      'To start without data that is damaged, rename it on its host.',
+  });
+}
 
 /**
- * Reads the members that answer but do not serve, the sources that the operator named, and the data found on
- * this machine. Only copies are opened.
+ * Reads the members that answer but do not serve, the sources that the operator named, and the data that
+ * the admin finds by itself. Only copies are opened.
  */
-export async function readSurvivors<Contents>(
+async function readSurvivors<Contents>(
   admin: Reading<Contents>,
   { members, serving }: Pick<EtcdRemains, 'members' | 'serving'>,
   given: readonly SurvivorSource[],
@@ -30,17 +59,17 @@ export async function readSurvivors<Contents>(
   const left = members.filter((one) => one.state !== 'silent' && !serving.includes(one));
   const answering = left.map(({ name }): SurvivorSource => ({ origin: 'member', name }));
   const silent = members.filter(({ state }) => state === 'silent');
-  const here = serving.length > 0 ? [] : await admin.leftHere(silent);
-  const unnamed = here.filter(({ name }) => !given.some((one) => one.name === name));
   const survivors: FoundSurvivor<Contents>[] = [];
   // Read them one at a time, because each read runs an engine on a copy.
-  for (const place of [...answering, ...given, ...unnamed])
-    survivors.push(await readSurvivor(admin, place, unnamed.includes(place)));
+  for (const source of [...answering, ...given]) survivors.push(await readSurvivor(admin, source, false));
+  const unnamed = serving.length > 0 ? [] : await admin.findUnnamed(silent);
+  for (const source of unnamed.filter(({ name }) => !given.some((one) => one.name === name)))
+    survivors.push(await readSurvivor(admin, source, true));
   return survivors;
 }
 
 /**
- * `unnamed` means that the source was found on this machine, not named by the operator. An unreachable member
+ * `unnamed` means that the source was found by the admin, not named by the operator. An unreachable member
  * may hold its lock while it waits for a majority; that is reported as a problem, not thrown.
  */
 async function readSurvivor<Contents>(
@@ -70,6 +99,7 @@ export interface EtcdRemains {
   readonly members: readonly MemberStatus[];
   /** The members, all of one cluster, that serve a linearizable read. Empty if the majority is lost. */
   readonly serving: readonly MemberStatus[];
+  readonly hosts: readonly MemberHost[];
   readonly survivors: readonly FoundSet[];
   readonly chosen: FoundSet | undefined;
 }
@@ -82,8 +112,14 @@ export async function observeEtcd(
   const members = await admin.observe();
   const serving = members.filter(({ state }) => state === 'serves');
   assertOneCluster(serving);
-  const survivors = await readSurvivors(admin, { members, serving }, given);
-  return { members, serving, survivors, chosen: serving.length > 0 ? undefined : chooseSet(survivors) };
+  const { hosts, survivors } = await inspectRemains(admin, { members, serving }, given);
+  return {
+    members,
+    serving,
+    hosts,
+    survivors,
+    chosen: serving.length > 0 ? undefined : chooseSet(survivors),
+  };
 }
 
 /** If an old majority has come back, the nodes would alternate between two stores. */

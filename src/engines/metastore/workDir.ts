@@ -33,6 +33,10 @@ export class WorkDir {
     return { runId, dir: join(this.#dir, runId) };
   }
 
+  contains(path: string): boolean {
+    return path.startsWith(join(this.#dir, '/'));
+  }
+
   sweepOnce(): Promise<void> {
     this.#swept ??= sweep(this.#clock, this.#dir);
     return this.#swept;

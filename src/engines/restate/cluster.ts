@@ -17,6 +17,7 @@ import type { NewRecord, StoredRecord } from '../../core/restate/records.ts';
 import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
+import type { HostedServer } from '../hosts/driver.ts';
 import type { HttpCall } from './client/dialer.ts';
 
 export interface AdminStatus {
@@ -274,20 +275,7 @@ export interface RestateCluster {
 }
 
 /** A node as a process with a data directory. */
-export interface NodeLocation {
-  readonly name: string;
-  readonly address: string;
-  /** Set if the directory is known. It is a path on the node's machine. */
-  readonly dataDir?: string;
-  /** Set if Docker runs the node under a different name. */
-  readonly container?: string;
-  /** Set if the node's pod has a different name. */
-  readonly pod?: string;
-  /** Set if the node has its own systemd unit. */
-  readonly unit?: string;
-  /** Set if ssh reaches the node's machine under another name than the one in `address`. */
-  readonly host?: string;
-}
+export type NodeLocation = Omit<HostedServer, 'lastingDirs'>;
 
 /**
  * Stops and starts nodes. If the operator controls them, each call prints instructions and waits until it
@@ -313,7 +301,7 @@ export interface NodeControl {
   setPartitionsAside(node: NodeLocation, runId: string): Promise<void>;
   /**
    * Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node.
-   * Deletes nothing.
+   * It also renames the files of a separate write-ahead log. Deletes nothing.
    */
   setDataAside(node: NodeLocation, runId: string): Promise<void>;
   start(node: NodeLocation): Promise<void>;

@@ -1,11 +1,17 @@
 import { type MemberConfig, memberConfigSchema } from '../../config/members.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { type ConsentFlag, hasConsent } from '../../core/consent.ts';
+import { refusal } from '../../core/errors.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { PlacedMember } from '../../core/placement/members.ts';
 import { chooseMembers, isMajority } from '../../core/placement/tolerance.ts';
 import { listOf } from '../../core/text.ts';
-import type { MemberStatus, SurvivorSource } from '../../engines/metastore/admin.ts';
+import {
+  describeObstacles,
+  type MemberHost,
+  type MemberStatus,
+  type SurvivorSource,
+} from '../../engines/metastore/admin.ts';
 import type { FoundSet, FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import type { NewMetaStore, Placement, PlannedMember, PlannedRemains } from './schema.ts';
 
@@ -16,6 +22,7 @@ interface Standing {
   readonly engine: 'etcd' | 'zookeeper' | 'file';
   readonly members: readonly MemberStatus[];
   readonly serving: readonly MemberStatus[];
+  readonly hosts: readonly MemberHost[];
   readonly chosen: SurvivorSource | undefined;
   readonly growTo: number;
 }
@@ -23,30 +30,75 @@ interface Standing {
 /**
  * The new cluster starts on the chosen survivor's own member, if it has one. `additionsTo` chooses the other
  * members.
+ *
+ * etcd members whose hosts are known to be ready start together, which takes a single election. Every other
+ * member is added afterwards, so that a missing host or a wrong address cannot cost the majority.
  */
-export function placeMembers(
-  { members, serving, chosen, engine, growTo }: Standing,
-  start: NewMetaStore['start'],
-): Placement {
+export function placeMembers(standing: Standing, start: NewMetaStore['start']): Placement {
+  const { members, serving, chosen, engine, growTo, hosts } = standing;
   if (engine === 'file') return { serving: [], additions: [] };
+  const hasState =
+    (...states: MemberHost['state'][]) =>
+    (member: MemberConfig) =>
+      hosts.some(({ name, state }) => name === member.name && states.includes(state));
+  const isUsable = (member: MemberConfig) => !hasState('down', 'blocked')(member);
   const configs = members.map(toMemberConfig);
+  const extend = (present: readonly MemberConfig[], count: number) => {
+    const others = configs.filter((one) => !present.includes(one));
+    const usable = additionsTo(present, others.filter(isUsable), count);
+    const unusable = others.filter((one) => !isUsable(one));
+    return [...usable, ...additionsTo([...present, ...usable], unusable, count - usable.length)];
+  };
+  const inspected = hosts.length > 0 && { hosts };
   if (start === 'running') {
-    const peers = new Set(serving.flatMap((one) => one.peers));
-    const strangers = configs.filter(({ peerUrl }) => !peers.has(peerUrl));
-    const clusterId = serving[0]?.clusterId;
-    const members = configs.filter(({ peerUrl }) => peers.has(peerUrl));
+    const unstarted = listUnstarted(standing);
+    const peers = new Set(serving.flatMap((one) => one.peers).filter((url) => !unstarted.includes(url)));
     return {
       serving: serving.map(toMemberConfig),
-      ...(clusterId !== undefined && { servingClusterId: clusterId }),
-      additions: additionsTo(members, strangers, Math.max(0, growTo - peers.size)),
+      ...omitUndefined({ servingClusterId: serving[0]?.clusterId }),
+      additions: extend(
+        configs.filter(({ peerUrl }) => peers.has(peerUrl)),
+        Math.max(0, growTo - peers.size),
+      ),
+      ...inspected,
     };
   }
-  const own = chosen?.origin === 'member' ? configs.find(({ name }) => name === chosen.name) : undefined;
-  const byData = configs.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
-  const first = own ?? byData ?? configs[0];
-  if (first === undefined) throw new Error('the etcd has no members');
-  const others = configs.filter((one) => one !== first);
-  return { first, serving: [], additions: additionsTo([first], others, growTo - 1) };
+  const usable = configs.filter(isUsable);
+  const own = chosen?.origin === 'member' ? usable.find(({ name }) => name === chosen.name) : undefined;
+  const byData = usable.find(({ dataDir }) => dataDir !== undefined && dataDir === chosen?.name);
+  const first = own ?? byData ?? usable[0];
+  const { hasFixedSize, fullNoun } = metaStoreTraits(engine);
+  if (first === undefined || (hasFixedSize && !isMajority(usable.length, configs.length)))
+    throw refusal('E_NODE_CONTROL', {
+      message: `Too few hosts are ready for a new ${fullNoun}: ${describeObstacles(hosts.filter(({ obstacle }) => obstacle))}.`,
+      hint: 'Fix the cause and repeat the command, or set `metaStore.processControl.automatic: false` to run the commands yourself.',
+    });
+  const others = extend([first], growTo - 1);
+  const cofounders = engine === 'etcd' ? others.filter(hasState('ready')) : [];
+  return {
+    first,
+    ...(cofounders.length > 0 && { cofounders }),
+    serving: [],
+    additions: others.filter((one) => !cofounders.includes(one)),
+    ...inspected,
+  };
+}
+
+/**
+ * Returns the peer URLs of the voters that an interrupted run did not start. etcd lists them itself. In an
+ * ensemble, they are the stopped members that have no data.
+ */
+function listUnstarted({ engine, members, serving, hosts }: Standing): string[] {
+  if (engine === 'etcd') return serving.flatMap((one) => one.unstarted ?? []);
+  const empty = hosts.filter(({ hasData }) => hasData === false).map(({ name }) => name);
+  return members
+    .filter(({ name, state }) => state === 'silent' && empty.includes(name))
+    .map(({ peerUrl }) => peerUrl);
+}
+
+/** All members of the MetaStore once the plan has been applied, apart from unreachable ones. */
+export function listPlaced({ first, cofounders = [], serving, additions }: Placement): MemberConfig[] {
+  return [...(first === undefined ? [] : [first]), ...cofounders, ...serving, ...additions];
 }
 
 /** Spreads the new members over regions and zones. Ties are broken by the order in the configuration. */
@@ -107,11 +159,26 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
     ...made.survivors.flatMap(({ name, engine, problems }) =>
       engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
     ),
+    ...(made.hosts ?? []).flatMap((host) => describeUnusableHost(made, host) ?? []),
     chosen &&
       `${chosen.otherKeys} keys of other applications in this ` +
         `${metaStoreTraits(made.engine).noun} are restored as ${chosen.name} had them. ` +
         'Later writes to these keys through the lost members cannot be recovered.',
   );
+}
+
+function describeUnusableHost(
+  made: NewMetaStore,
+  { name, through, obstacle }: MemberHost,
+): string | undefined {
+  const isAdded = made.additions.some((member) => member.name === name);
+  if (obstacle === undefined || (made.start === 'running' && !isAdded)) return undefined;
+  return listOf(
+    `Cannot control ${name} through ${through}: ${obstacle}.`,
+    made.start !== 'running' && 'Any data on its host is not used.',
+    isAdded &&
+      'It is added last. If that fails, the other members serve without it, and you can resume the run later.',
+  ).join(' ');
 }
 
 /**

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { memberConfigSchema } from '../../config/members.ts';
 import type { Frozen } from '../../core/codec/common.ts';
+import { memberHostSchema } from '../../engines/metastore/admin.ts';
 
 export const plannedMemberSchema = z.strictObject({
   ...memberConfigSchema.shape,
@@ -42,12 +43,16 @@ export const survivorShape = {
 export const placementShape = {
   /** Absent if members are already serving. */
   first: memberConfigSchema.exactOptional(),
+  /** The members that start together with `first`. Absent if there are none. */
+  cofounders: z.array(memberConfigSchema).exactOptional(),
   /** The members of the serving cluster, if there is one. */
   serving: z.array(memberConfigSchema),
   /** The id that the engine gives the serving cluster, if there is one. */
   servingClusterId: z.string().exactOptional(),
   /** The members to add, one at a time. */
   additions: z.array(memberConfigSchema),
+  /** The members' hosts. Absent if the members run on this machine, or if all of them serve. */
+  hosts: z.array(memberHostSchema).exactOptional(),
 };
 export type Placement = Frozen<z.infer<z.ZodObject<typeof placementShape>>>;
 

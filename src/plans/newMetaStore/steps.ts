@@ -2,9 +2,12 @@ import { z } from 'zod';
 import type { MemberConfig } from '../../config/members.ts';
 import { DrError } from '../../core/errors.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
+import { listOf } from '../../core/text.ts';
 import {
   type MemberStatus,
   type MetaStoreAdmin,
+  type OpenedCluster,
+  openedClusterSchema,
   type StartedMember,
   startedMemberSchema,
 } from '../../engines/metastore/admin.ts';
@@ -12,6 +15,7 @@ import type { Closable } from '../../engines/metastore/etcd/options.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Journal } from '../runs/journal.ts';
 import { StepResult, type Steps, stepResult } from '../steps.ts';
+import { checkHostsStep, describeHostChange } from './hosts.ts';
 import type { NewMetaStore } from './schema.ts';
 
 export interface EtcdContext<Registers extends Closable> {
@@ -51,20 +55,21 @@ export function copyStep<Context, T>({ survivors }: NewMetaStore, copy: (context
 /**
  * The registers are written to a new single-member cluster on loopback. Old members and clients cannot reach
  * it, so a failure at that stage changes nothing. The new cluster then replaces an old member, and the other
- * members are added one at a time. If members are already serving, the registers are written to them
+ * members start with it or are added one at a time. If members are already serving, the registers are written to them
  * directly.
  */
 export function newEtcdSteps<Registers extends Closable, Context extends EtcdContext<Registers>, T>(
-  { engine, start, first, additions }: NewMetaStore,
+  planned: NewMetaStore,
   filling: Filling<Context, Registers, T>,
 ): { readonly steps: Steps<Context>; result(context: Context): NewEtcdResult<T> } {
+  const { engine, start, cofounders = [], additions } = planned;
   const isolatedSchema = z.object({ value: filling.schema, clusterId: z.string(), savedAs: z.string() });
   const isolated = new StepResult(isolatedSchema as z.ZodType<{ value: T; clusterId: string }>);
-  const { product, describeAddition, addedState } = metaStoreTraits(engine);
-  const opened = stepResult(startedMemberSchema);
+  const { product, addedState } = metaStoreTraits(engine);
+  const opened = stepResult(openedClusterSchema);
   const added = additions.map((member) => ({ member, started: stepResult(startedMemberSchema) }));
   const servingWith = ({ made }: Context, count: number) => [
-    ...(made.first ? [made.first] : made.serving),
+    ...(made.first ? [made.first, ...cofounders] : made.serving),
     ...additions.slice(0, count),
   ];
   const fillInPlace = async (context: Context): Promise<void> => {
@@ -74,6 +79,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
   };
   return {
     steps: [
+      checkHostsStep(planned),
       start === 'running'
         ? { inner: filling.steps, run: fillInPlace }
         : isolated.from({
@@ -86,16 +92,14 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
       start !== 'running' &&
         opened.from({
           name: 'open to clients',
-          describe:
-            `Stop any old ${product} on ${first?.name}, move its data aside, ` +
-            `and start the new cluster at ${first?.clientUrl}.`,
+          describe: describeOpening(planned),
           run: (context) =>
             context.admin.open({ ...toNewCluster(context), clusterId: isolated.value.clusterId }),
         }),
       ...added.map(({ member, started }, index) =>
         started.from<Context>({
           name: `add ${member.name}`,
-          describe: describeAddition(`${member.name} (${member.clientUrl})`),
+          describe: describeAdding(planned, member),
           run: async (context) => {
             const stage = context.reporter.stage(`add ${member.name}`);
             const to = {
@@ -114,9 +118,34 @@ export function newEtcdSteps<Registers extends Closable, Context extends EtcdCon
       filled: isolated.value.value,
       clusterId: isolated.value.clusterId,
       serving: servingWith(context, additions.length),
-      moved: [opened, ...added.map(({ started }) => started)].flatMap(({ optional }) => optional ?? []),
+      moved: [...listOpened(opened.optional), ...added.flatMap(({ started }) => started.optional ?? [])],
     }),
   };
+}
+
+function describeOpening(made: NewMetaStore): string {
+  const { engine, first, cofounders = [] } = made;
+  const founders = listOf(first, ...cofounders);
+  const changes = founders.flatMap(({ name }) => describeHostChange(made, name) ?? []);
+  if (changes.length > 0)
+    return [`Start the new cluster on ${founders.map(({ name }) => name).join(', ')}.`, ...changes].join(' ');
+  return (
+    `Stop any old ${metaStoreTraits(engine).product} on ${first?.name}, move its data aside, ` +
+    `and start the new cluster at ${first?.clientUrl}.`
+  );
+}
+
+function describeAdding(made: NewMetaStore, { name, clientUrl }: MemberConfig): string {
+  const { describeAddition, hasFixedSize } = metaStoreTraits(made.engine);
+  const change = describeHostChange(made, name);
+  if (change === undefined) return describeAddition(`${name} (${clientUrl})`);
+  return hasFixedSize ? change : `Add ${name} as a non-voting member until it has caught up. ${change}`;
+}
+
+function listOpened(opened: OpenedCluster | undefined): StartedMember[] {
+  if (opened === undefined) return [];
+  const { cofounders = [], ...first } = opened;
+  return [first, ...cofounders];
 }
 
 export const VERIFY_MEMBERS = {
@@ -125,11 +154,11 @@ export const VERIFY_MEMBERS = {
 };
 
 function toNewCluster<Registers extends Closable>({ made, journal }: EtcdContext<Registers>) {
-  const { first, token, survivors } = made;
+  const { first, cofounders = [], token, survivors } = made;
   if (first === undefined) throw new Error('a new cluster must have a first member');
   const from = survivors.find(({ chosen }) => chosen);
   const { runId } = journal;
-  return { runId, token, first, ...(from && { from: { origin: from.origin, name: from.name } }) };
+  return { runId, token, first, cofounders, ...(from && { from: { origin: from.origin, name: from.name } }) };
 }
 
 /**

@@ -22,13 +22,19 @@ import type { Assessment } from '../assess/result.ts';
 import { verifyRestatePoint } from '../restore/index.ts';
 import { checkLifecycle, checkRestorable, findStoredProblems } from './backups.ts';
 import { clockChecks } from './clocks.ts';
+import { checkMemberHosts } from './members.ts';
 import { examineRestate } from './restate.ts';
 import { type DoctorCheck, failed, passed, warned } from './result.ts';
 
 /** `doctor`: checks whether a recovery could be run from this machine now. */
 export const doctorCommand: Command<PlanApp & Endpoints> = async (app) => {
   const config = await app.anyConfig();
-  const checks = [checkIdentity(config), await stateCheck(app, config), ...(await checkCluster(app))];
+  const checks = [
+    checkIdentity(config),
+    await stateCheck(app, config),
+    ...(await checkCluster(app)),
+    ...(await checkMemberHosts(app, config)),
+  ];
   const ok = checks.every(({ state }) => state === 'ok');
   app.out.result({ ok, checks }, () => {
     const words = { ok: 'ok', warning: 'WARN', failed: 'FAILED' } as const;

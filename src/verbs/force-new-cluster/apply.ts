@@ -13,6 +13,7 @@ import type { Cluster } from '../../engines/native/cluster.ts';
 import type { ExtraEvidence } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { type Applied, type PlanKind, refuseByDecision } from '../../plans/flow.ts';
+import { listPlaced } from '../../plans/newMetaStore/plan.ts';
 import type { PlannedMember } from '../../plans/newMetaStore/schema.ts';
 import {
   copyStep,
@@ -200,13 +201,14 @@ function forceNewClusterText(plan: ForceNewClusterPlan): string {
   ].join('\n');
 }
 
-function titleText({ start, engine, rebuild, serving, additions }: ForceNewClusterPlan): string {
+function titleText(plan: ForceNewClusterPlan): string {
+  const { start, engine, rebuild, serving } = plan;
   const generation = describeGeneration(rebuild.generation);
-  const count = serving.length + additions.length;
+  const count = listPlaced(plan).length;
   if (engine === 'file') return `restore the registers as generation ${generation}`;
   if (start === 'running') return `serving members: ${serving.length}; wanted: ${count}`;
   return (
-    `create a new ${metaStoreTraits(engine).fullNoun} of ${count + 1} members, ` +
+    `create a new ${metaStoreTraits(engine).fullNoun} of ${plural(count, 'member')}, ` +
     `as generation ${generation}`
   );
 }

@@ -32,6 +32,7 @@ export const forceNewClusterCommand: Command<PlanApp, 'force-new-cluster'> = asy
   const remains = await observeRemains({ cluster, admin, given, extra: checked });
   stage.done(foundText(remains));
   requireEvidence(remains);
+  refuseEmptyMajority(remains);
   const plan = planForceNewCluster({
     cluster: { id: cluster.clusterId, name: cluster.name },
     remains,
@@ -111,6 +112,26 @@ function foundText({ members, survivors, serving }: Remains | EtcdRemains): stri
     `${answering} of ${members.length} members answer, but none is serving; ` +
     `${readable} survivors are readable`
   );
+}
+
+/**
+ * Replacements that start while the survivor is down form a cluster of their own. Filling that cluster would
+ * abandon the survivor, which holds the only copy of other applications' keys and cannot safely join it.
+ */
+function refuseEmptyMajority({ serving, hosts, observation }: Remains): void {
+  if (serving.length === 0 || observation.registers.length > 0 || logsIn(observation).length === 0) return;
+  const isServing = (name: string) => serving.some((member) => member.name === name);
+  const survivors = hosts.filter(({ name, hasData }) => hasData && !isServing(name));
+  if (survivors.length === 0) return;
+  const [empty, holding] = [serving, survivors].map((some) => some.map(({ name }) => name).join(', '));
+  throw refusal('E_CONTRADICTION', {
+    message:
+      `The serving members (${empty}) hold no register, so they have probably started empty. ` +
+      `The old data is still on ${holding}.`,
+    hint:
+      `Stop ${empty} and repeat the command, which then restores that data. Do not start ${holding}. ` +
+      'To give up the keys of other applications instead, run `vlog-dr rebuild-metastore --from-loglets`.',
+  });
 }
 
 function requireEvidence({ observation, engine, survivors }: Remains): void {

@@ -7,8 +7,13 @@ import {
   greatestGeneration,
 } from '../../core/generation.ts';
 import { recoveryId } from '../../core/ids.ts';
-import type { MemberStatus, MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
-import { compareRevisions, type FoundSurvivor, readSurvivors } from '../../engines/metastore/survivors.ts';
+import type {
+  MemberHost,
+  MemberStatus,
+  MetaStoreAdmin,
+  SurvivorSource,
+} from '../../engines/metastore/admin.ts';
+import { compareRevisions, type FoundSurvivor, inspectRemains } from '../../engines/metastore/survivors.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../engines/native/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
@@ -20,6 +25,7 @@ export interface Remains {
   readonly members: readonly MemberStatus[];
   /** The members of one cluster that can serve a linearizable read. Empty if the majority is lost. */
   readonly serving: readonly MemberStatus[];
+  readonly hosts: readonly MemberHost[];
   readonly survivors: readonly FoundSurvivor[];
   readonly chosen: FoundSurvivor | undefined;
   readonly observation: Observation;
@@ -37,7 +43,7 @@ interface ObserveRequest {
 export async function observeRemains({ cluster, admin, given, extra }: ObserveRequest): Promise<Remains> {
   const members = await admin.observe();
   const serving = await servingCluster(cluster, admin, members);
-  const survivors = await readSurvivors(admin, { members, serving }, given);
+  const { hosts, survivors } = await inspectRemains(admin, { members, serving }, given);
   const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : chooseSurvivor(survivors);
   // Observe the registers as the plan will find them when it writes.
   const opened = admin.kind !== 'file' && serving.length > 0 ? admin.registers(serving) : undefined;
@@ -46,7 +52,7 @@ export async function observeRemains({ cluster, admin, given, extra }: ObserveRe
     const evidence = { ...extra, caches: [...(extra.caches ?? []), ...chainsOf(survivors)] };
     const observation = await observe(cluster, evidence, into);
     const { kind: engine, controlledBy } = admin;
-    return { engine, controlledBy, members, serving, survivors, chosen, observation };
+    return { engine, controlledBy, members, serving, hosts, survivors, chosen, observation };
   } finally {
     await opened?.close();
   }

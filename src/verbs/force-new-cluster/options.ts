@@ -14,7 +14,11 @@ export const forceNewCluster = [
     ],
     options: [
       ['--data-dir <DIR>', 'the data directory of a dead member, or a copy of it; may be repeated', 'repeat'],
-      ['--snapshot <FILE>', 'a file from `etcdctl snapshot save`; may be repeated', 'repeat'],
+      [
+        '--snapshot <FILE>',
+        'a file from `etcdctl snapshot save`, or a ZooKeeper snapshot; may be repeated',
+        'repeat',
+      ],
       ['--grow-to <N>', 'etcd: 1, 3, 5 or 7 members (default: all members in the configuration)'],
       ['--no-backup', 'do not read the repository'],
       ['--from-caches <FILE...>', 'chains cached by clients on other machines: files or directories'],

@@ -11,6 +11,7 @@ import type { FoundSurvivor } from '../../engines/metastore/survivors.ts';
 import {
   describeMember,
   describeSurvivor,
+  listPlaced,
   mayServeElsewhere,
   placedMember,
   placeMembers,
@@ -101,13 +102,14 @@ export function draftForceNewCluster(
  * Includes existing members that are unreachable. They neither serve nor get added, but they count in the
  * quorum size.
  */
-function placedMembers({ remains }: ForceNewClusterInput, { first, serving, additions }: Placement) {
+function placedMembers({ remains }: ForceNewClusterInput, placement: Placement) {
   const peers = new Set(remains.serving.flatMap((one) => one.peers));
+  const placed = listPlaced(placement);
   const silent = remains.members.filter(
-    (one) => peers.has(one.peerUrl) && !serving.some(({ name }) => name === one.name),
+    (one) => peers.has(one.peerUrl) && !placed.some(({ name }) => name === one.name),
   );
-  const all = [...(first === undefined ? [] : [first]), ...serving, ...silent, ...additions];
-  return all.map(placedMember);
+  const present = listPlaced({ ...placement, additions: [] });
+  return [...present, ...silent, ...placement.additions].map(placedMember);
 }
 
 function decide(

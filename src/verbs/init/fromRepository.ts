@@ -1,6 +1,13 @@
 import { type Cli, optionOrAnswer } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
-import type { AnyConfig, Config, RestateConfig } from '../../config/config.ts';
+import type {
+  AnyConfig,
+  Config,
+  EtcdConfig,
+  MetaStoreConfig,
+  ProcessControl,
+  RestateConfig,
+} from '../../config/config.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
@@ -128,12 +135,12 @@ function listNativeAddresses({ logServers, metaStore, zookeeper }: Config): stri
   return [
     ...[...logServers, ...(zookeeper ? [zookeeper] : [])].map((server) => `${server.id} ${server.url}`),
     `MetaStore ${location}`,
+    ...describeMemberControl(metaStore),
   ];
 }
 
 function listRestateAddresses(config: RestateConfig): string[] {
   const { addresses, nodes, dial = {}, metaStore, partitionSnapshots, processControl: control } = config;
-  const hooks = control.kind === 'hooks' ? [control.status, control.stop, control.start, control.shell] : [];
   return listOf(
     ...nodes.map(({ name, address, host }) => `${name} ${address}${host ? ` on host ${host}` : ''}`),
     ...addresses.filter((address) => nodes.every((node) => node.address !== address)),
@@ -142,7 +149,25 @@ function listRestateAddresses(config: RestateConfig): string[] {
     partitionSnapshots &&
       `partition snapshots ${listOf(partitionSnapshots.url, partitionSnapshots.endpoint).join(' at ')}`,
     config.snapshotCache !== undefined && `snapshot cache ${config.snapshotCache}`,
-    control.kind !== 'hooks' && control.automatic === true && `nodes are controlled through ${control.kind}`,
-    ...hooks.map((hook) => `a hook that runs on this machine: ${shellText(hook)}`),
+    ...describeControl(control, 'nodes'),
+    ...(metaStore.kind === 'etcd' ? describeMemberControl(metaStore) : []),
   );
+}
+
+function describeMemberControl(metaStore: MetaStoreConfig | Omit<EtcdConfig, 'prefix'>): string[] {
+  if (metaStore.kind !== 'etcd' && metaStore.kind !== 'zookeeper') return [];
+  const { processControl, members = [] } = metaStore;
+  if (processControl === undefined) return [];
+  const hosts = members.map((member) => {
+    const address = 'peerUrl' in member ? member.peerUrl : member.address;
+    return `member ${member.name} on host ${member.host ?? address}`;
+  });
+  return [...describeControl(processControl, 'members'), ...hosts];
+}
+
+function describeControl(control: ProcessControl, servers: string): string[] {
+  if (control.kind !== 'hooks')
+    return listOf(control.automatic === true && `${servers} are controlled through ${control.kind}`);
+  const hooks = [control.status, control.stop, control.start, control.shell];
+  return hooks.map((hook) => `a hook that runs on this machine: ${shellText(hook)}`);
 }

@@ -1,11 +1,8 @@
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { cp, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
-import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { appendFile, cp, mkdir, readdir, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { BIN } from '../../../src/system/machine.ts';
-import { CliSandbox, runCli } from '../../support/cli.ts';
+import { CliSandbox } from '../../support/cli.ts';
 import { describeWith } from '../../support/programs.ts';
 
 interface Assessed {
@@ -74,51 +71,24 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
     await verify();
   });
 
-  test('prints working commands for members that it cannot control', async () => {
+  test('restores a member with a separate dataLogDir, and refuses a copy that lacks its log', async () => {
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
     await sandbox.must(0, 'sandbox', 'kill', 'm1');
-    const config = parse(await sandbox.text('vlog-dr.yaml'));
-    delete config.metaStore.localRunDir;
-    for (const member of config.metaStore.members) member.dataDir = sandbox.file(member.dataDir);
-    await writeFile(sandbox.file('remote.yaml'), stringify(config));
-    await cp(sandbox.file('metastore', 'm1'), sandbox.file('m1-copy'), { recursive: true });
-    const command = [
-      'force-new-cluster',
-      '--config',
-      sandbox.file('remote.yaml'),
-      '--data-dir',
-      sandbox.file('m1-copy'),
-    ];
-    expect((await runCli([...command, '--apply', '--yes'])).code).toBe(4);
+    const [data, logs] = [sandbox.file('metastore/m1/version-2'), sandbox.file('m1-logs/version-2')];
+    await mkdir(logs, { recursive: true });
+    const names = await readdir(data);
+    for (const name of names.filter((one) => one.startsWith('log.')))
+      await rename(join(data, name), join(logs, name));
+    await appendFile(sandbox.file('metastore/m1.cfg'), `dataLogDir=${sandbox.file('m1-logs')}\n`);
+    await cp(data, sandbox.file('m1-copy'), { recursive: true });
 
-    const running = spawn(process.execPath, [
-      BIN,
-      ...command,
-      '--apply',
-      '--yes',
-      '--old-metastore-destroyed',
-    ]);
-    onTestFinished(() => void running.kill());
-    const ended = once(running, 'exit');
-    let printed = '';
-    running.stdout.resume();
-    running.stderr.on('data', (chunk) => {
-      printed += chunk;
-    });
-    for (const id of ['m1', 'm2', 'm3']) {
-      const instructions = new RegExp(
-        `On the host of ${id}\\b[^]*?copy the directory\\s+(\\S+)[^]*?stop zookeeper([^]*?)systemctl start`,
-      );
-      await expect.poll(() => printed, { timeout: 300_000 }).toMatch(instructions);
-      const [, seed = '', script = ''] = instructions.exec(printed) ?? [];
-      await rm(sandbox.file('recovered'), { recursive: true, force: true });
-      await cp(seed, sandbox.file('recovered'), { recursive: true });
-      await mkdir(sandbox.file('metastore', id), { recursive: true });
-      await promisify(execFile)('sh', ['-ec', script], { cwd: sandbox.dir });
-      await sandbox.must(0, 'sandbox', 'start', id);
-    }
-    expect(await ended).toEqual([0, null]);
-    expect(await readdir(sandbox.file('metastore', 'm1'))).toContainEqual(expect.stringMatching(/\.old$/));
+    const { stderr } = await sandbox.must(2, 'force-new-cluster', '--data-dir', sandbox.file('m1-copy'));
+    const [, snapshot = ''] = /holds no transaction log.*`--snapshot (\S+)`/s.exec(stderr) ?? [];
+    const { stdout } = await sandbox.run(['force-new-cluster', '--snapshot', snapshot]);
+    expect(stdout).toContain('It has no transaction log');
+
+    expect(await force()).toMatchObject({ start: 'survivor', stale: [] });
+    expect(await readdir(sandbox.file('m1-logs'))).toContainEqual(expect.stringMatching(/\.old$/));
     await load();
     await verify();
   });

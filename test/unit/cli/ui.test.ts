@@ -122,6 +122,16 @@ test('without a terminal, prints one line when a stage starts and one when it en
   expect(lines).toEqual(['… sealing\n', '✓ sealing: 3 of 3\n', '! s4 is silent\n']);
 });
 
+test('on a terminal, wraps a note but not the commands in it', () => {
+  const lines: string[] = [];
+  const write = (text: string) => lines.push(text);
+  const reporter = lineReporter({ isTerminal: true, hasColour: false, hasUnicode: true, columns: 24, write });
+  reporter.note('On the host of the first member:\n    systemctl stop etcd && systemctl start etcd');
+  expect(lines).toEqual([
+    '· On the host of the\nfirst member:\n    systemctl stop etcd && systemctl start etcd\n',
+  ]);
+});
+
 test('prints a table as plain columns without trailing spaces', () => {
   const terminal = { hasColour: false, isTerminal: false, columns: 80 };
   expect(

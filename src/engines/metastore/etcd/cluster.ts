@@ -23,6 +23,7 @@ const PROMOTE = {
   request: z.strictObject({ ID: z.string() }),
   reply: z.object({}),
 };
+const REMOVE = { ...PROMOTE, path: '/v3/cluster/member/remove' };
 const COUNT = {
   path: '/v3/kv/range',
   request: z.strictObject({ key: z.string(), range_end: z.string(), count_only: z.literal(true) }),
@@ -54,10 +55,13 @@ export class EtcdCalls {
       if (isLearner) return { ...asLearner(member), clusterId, memberId, revision };
       const members = (await this.list(member)).filter(({ isLearner }) => !isLearner);
       const peers = members.flatMap(({ peerURLs }) => peerURLs);
+      const unstarted = members.flatMap(({ clientURLs, peerURLs }) =>
+        clientURLs.length === 0 ? peerURLs : [],
+      );
       const problem = await this.#problemWith(member, leader);
       const state = problem === undefined ? 'serves' : 'alone';
       const detail = `etcd ${version}${problem === undefined ? '' : `, ${problem}`}`;
-      return { ...member, state, clusterId, memberId, revision, peers, detail };
+      return { ...member, state, clusterId, memberId, revision, peers, unstarted, detail };
     } catch (error) {
       throwIfDenied(error, member.clientUrl);
       if (isFromLearner(error)) return asLearner(member);
@@ -105,6 +109,10 @@ export class EtcdCalls {
 
   async promote(through: MemberConfig, memberId: string): Promise<void> {
     await this.#ask(through, PROMOTE, { ID: memberId });
+  }
+
+  async remove(through: MemberConfig, memberId: string): Promise<void> {
+    await this.#ask(through, REMOVE, { ID: memberId });
   }
 
   /** Counts all keys of this etcd with a linearizable read. */

@@ -1,25 +1,31 @@
 import { readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
-import { messageOf, PortError } from '../../../core/errors.ts';
+import { PortError } from '../../../core/errors.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
-import { pollUntil, retry } from '../../../system/retry.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import type {
   Isolated,
   Joined,
+  MemberHost,
   MemberStatus,
   MetaStoreAdmin,
   NewCluster,
+  OpenedCluster,
   StartedMember,
   SurvivorCopy,
   SurvivorSource,
 } from '../admin.ts';
+import { findMember, listMembersWithData, type MemberHosts } from '../hosts/memberHosts.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
 import { EtcdCalls, isElecting } from './cluster.ts';
+import { computeClusterId } from './identity.ts';
 import { type NewMember, withIsolated } from './isolated.ts';
+import { LocalControl } from './localControl.ts';
+import { Membership } from './membership.ts';
 import type { Closable, Engine, EtcdAdminOptions, MemberControl } from './options.ts';
-import { LocalControl, OperatorControl } from './processControl.ts';
-import { copySurvivor, kindOfCopy, readCopy, restore, saveFrom } from './survivors.ts';
+import { RemoteControl } from './remoteControl.ts';
+import { copySurvivor, digestCopy, kindOfCopy, readCopy, restore, saveFrom } from './survivors.ts';
 
 const ASK_AGAIN_MS = 100;
 /** Allows for several elections at etcd's default timeout (1 s), as happens when votes are split. */
@@ -36,27 +42,36 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   implements MetaStoreAdmin<Registers, SurvivorCopy & Held>
 {
   readonly kind;
-  readonly controlledBy;
+  readonly controlledBy: 'tool' | 'operator';
   readonly members;
   readonly #options: EtcdAdminOptions;
   readonly #engine: Engine<Registers, Held>;
   readonly #calls: EtcdCalls;
   readonly #control: MemberControl;
+  readonly #hosts: MemberHosts | undefined;
+  readonly #membership: Membership;
+  /** A run copies each survivor again, but need not start an etcd on a copy that has not changed. */
+  readonly #contents = new Map<string, SurvivorCopy & Held>();
   readonly #work: WorkDir;
 
   /** The kind `file` is a MetaStore without members. For it, this class only copies and reads survivors. */
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
-    this.controlledBy = options.localRunDir === undefined ? ('operator' as const) : ('tool' as const);
     this.members = options.members;
     this.#options = options;
     this.#engine = engine;
     this.#work = new WorkDir(options);
     this.#calls = new EtcdCalls((endpoint) => options.openGateway(endpoint));
-    this.#control =
-      options.localRunDir === undefined
-        ? new OperatorControl(options.reporter)
-        : new LocalControl(options, options.localRunDir);
+    const answers = async (name: string) =>
+      (await this.#calls.observe(findMember(this.members, name))).state !== 'silent';
+    const { localRunDir, openHosts } = options;
+    this.#hosts = localRunDir === undefined ? openHosts?.(answers) : undefined;
+    this.controlledBy = this.#hosts?.controlledBy ?? (localRunDir === undefined ? 'operator' : 'tool');
+    const control = this.#hosts
+      ? new RemoteControl(this.#hosts)
+      : new LocalControl(options, localRunDir ?? '');
+    this.#control = control;
+    this.#membership = new Membership(options, this.#calls, control);
   }
 
   /** If a majority answers but has no leader, it is not lost, so this waits for the election to finish. */
@@ -76,17 +91,34 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorCopy & Held> {
     const read = async (dir: string): Promise<SurvivorCopy & Held> => {
       const mayBeFile = this.#engine.openFile !== undefined;
-      await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile }, dir);
-      return await readCopy(this.#options, this.#calls, this.#engine, dir);
+      const fetch = await this.#chooseFetch(source);
+      await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile, fetch }, dir);
+      const digest = await digestCopy(dir);
+      const known = digest === undefined ? undefined : this.#contents.get(digest);
+      const contents = known ?? (await readCopy(this.#options, this.#calls, this.#engine, dir));
+      if (digest !== undefined) this.#contents.set(digest, contents);
+      return contents;
     };
     if (keep === undefined) return await this.#work.withScratch(directoryName(source), read);
     await this.#work.sweepOnce();
     return await read(this.#copyDir(keep.runId, source));
   }
 
-  async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
-    const dirs = this.controlledBy === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
-    const found: SurvivorSource[] = [];
+  /** A member answers no request if it was restarted without a majority, or if it must check a password. */
+  async #chooseFetch({ origin, name }: SurvivorSource): Promise<((to: string) => Promise<void>) | undefined> {
+    const fetch = this.#hosts?.fetch?.bind(this.#hosts, name);
+    if (origin !== 'member' || fetch === undefined) return undefined;
+    const { state } = await this.#calls.observe(findMember(this.members, name));
+    return state === 'silent' ? fetch : undefined;
+  }
+
+  async inspectHosts(): Promise<readonly MemberHost[]> {
+    return (await this.#hosts?.inspect()) ?? [];
+  }
+
+  async findUnnamed(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
+    const dirs = this.#hosts === undefined ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
+    const found = listMembersWithData(await this.inspectHosts(), silent);
     for (const name of dirs)
       if (await isFile(join(name, 'member', 'snap', 'db'))) found.push({ origin: 'data directory', name });
     return [...found, ...(await this.#unfinished())];
@@ -114,7 +146,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       const value = await use(registers).finally(() => registers.close());
       await saveFrom(etcd.clientUrl, dir, this.#options.credentials, SAVED);
       const { clusterId } = await this.#calls.status(etcd);
-      return { value, clusterId, savedAs: join(dir, SAVED) };
+      return { value, clusterId: predictClusterId(cluster, clusterId), savedAs: join(dir, SAVED) };
     });
   }
 
@@ -135,45 +167,17 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     await writeFile(made, '');
   }
 
-  async open(cluster: NewCluster & { readonly clusterId: string }): Promise<StartedMember> {
-    const { first: member, clusterId, token } = cluster;
+  async open(cluster: NewCluster & { readonly clusterId: string }): Promise<OpenedCluster> {
+    const { first, cofounders, clusterId, token } = cluster;
     const run = this.#work.run(cluster.runId);
-    const isOpen = await this.#serves(member, clusterId);
-    const movedTo = isOpen ? undefined : await this.#control.clear(member, run);
-    if (!isOpen) await this.#control.startFirst(member, run, { file: join(run.dir, SAVED), token });
-    await this.#untilServing(member, clusterId);
+    const saved = { file: join(run.dir, SAVED), token, founders: [first, ...cofounders] };
+    const [opened = { name: first.name }, ...others] = await this.#membership.found(saved, run, clusterId);
     await markOpened(run);
-    return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
+    return others.length === 0 ? opened : { ...opened, cofounders: others };
   }
 
-  async add(member: MemberConfig, to: Joined): Promise<StartedMember> {
-    // An earlier attempt may have added the member. The operator must not be told again to start it empty.
-    if (await this.#serves(member, to.clusterId)) return { name: member.name };
-    const run = this.#work.run(to.runId);
-    const [through] = to.through;
-    if (through === undefined) throw new Error('no running member is available to add a new member');
-    const listed = await this.#listed(through, member);
-    // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
-    const movedTo = listed === undefined ? await this.#control.clear(member, run) : undefined;
-    // After each membership change, etcd refuses to add a member ("unhealthy cluster") for a few seconds,
-    // until all members have reconnected.
-    if (listed === undefined)
-      await this.#until(`add ${member.name}`, async () => {
-        if ((await this.#listed(through, member)) === undefined)
-          await this.#calls.addLearner(through, member.peerUrl);
-      });
-    await this.#control.startJoining(member, run, [...to.through, member]);
-    await this.#until(`start ${member.name}`, async () => {
-      const { clusterId } = await this.#calls.status(member);
-      assertSameId(to.clusterId, clusterId);
-    });
-    // etcd refuses the promotion until the learner has caught up with the leader.
-    await this.#until(`promote ${member.name} to a voting member`, async () => {
-      const now = await this.#listed(through, member);
-      if (now?.isLearner === true) await this.#calls.promote(through, now.ID);
-    });
-    await this.#untilServing(member, to.clusterId);
-    return { name: member.name, ...(movedTo !== undefined && { movedTo }) };
+  add(member: MemberConfig, to: Joined): Promise<StartedMember> {
+    return this.#membership.add(member, this.#work.run(to.runId), to);
   }
 
   registers(members: readonly MemberConfig[]): Registers {
@@ -184,41 +188,28 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     await this.#calls.close();
   }
 
-  async #listed(through: MemberConfig, { peerUrl }: MemberConfig) {
-    return (await this.#calls.list(through)).find(({ peerURLs }) => peerURLs.includes(peerUrl));
-  }
-
-  async #serves(member: MemberConfig, clusterId: string): Promise<boolean> {
-    const observed = await this.#calls.observe(member);
-    return observed.state === 'serves' && observed.clusterId === clusterId;
-  }
-
-  #untilServing(member: MemberConfig, clusterId: string): Promise<void> {
-    return this.#until(`serve at ${member.clientUrl}`, async () => {
-      assertSameId(clusterId, (await this.#calls.status(member)).clusterId);
-      await this.#calls.countAll(member);
-    });
-  }
-
-  /** Retries until `act` succeeds. On timeout it throws with the last error. */
-  async #until(what: string, act: () => Promise<void>): Promise<void> {
-    const schedule = { forMs: this.#control.patienceMs, everyMs: ASK_AGAIN_MS };
-    await retry(this.#options.clock, schedule, act, () => true).catch((cause: unknown) => {
-      throw new PortError('unavailable', { subject: `etcd ${what}`, message: messageOf(cause), cause });
-    });
-  }
-
   #copyDir(runId: string, source: SurvivorSource): string {
     return join(this.#work.run(runId).dir, 'copies', directoryName(source));
   }
 }
 
-/** Detects an old member that has returned to the address of the newly started one. */
-function assertSameId(expected: string, found: string): void {
-  if (found === expected) return;
-  throw new Error(
-    `the member at this address belongs to another cluster (${found}, expected ${expected}): stop it`,
-  );
+/**
+ * A cluster's id depends on its founders. The isolated cluster has only the first of them, and its id shows
+ * whether this etcd computes ids as we expect.
+ */
+function predictClusterId({ first, cofounders, token }: NewCluster, isolatedId: string): string {
+  if (cofounders.length === 0) return isolatedId;
+  if (computeClusterId([first.peerUrl], token) === isolatedId)
+    return computeClusterId(
+      [first, ...cofounders].map(({ peerUrl }) => peerUrl),
+      token,
+    );
+  throw new PortError('unavailable', {
+    subject: 'etcd on a copy',
+    message:
+      'it has an unexpected cluster id. No member was changed. Use `--grow-to 1`, and then add the others',
+    isTransient: false,
+  });
 }
 
 function directoryName({ origin, name }: SurvivorSource): string {

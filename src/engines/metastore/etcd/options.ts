@@ -7,6 +7,8 @@ import type { MetaStore } from '../../../log/metaStore.ts';
 import type { EtcdGateway } from '../../../log/metastore/etcd/gateway.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
+import type { Wait } from '../../hosts/wait.ts';
+import type { HostsContext, MemberHosts } from '../hosts/memberHosts.ts';
 import type { Run } from '../workDir.ts';
 
 /**
@@ -53,6 +55,8 @@ export interface EtcdAdminOptions {
   readonly workDir: string;
   /** The directory that records the members' processes. Set if vlog-dr may start and stop them. */
   readonly localRunDir?: string;
+  /** Used without `localRunDir`. */
+  readonly openHosts?: (answers: HostsContext['answers']) => MemberHosts;
   /**
    * The configured request limit. Members that vlog-dr starts must accept the registers that the old ones
    * held.
@@ -64,28 +68,39 @@ export interface EtcdAdminOptions {
   readonly reporter: Reporter;
 }
 
-export type SavedCluster = { readonly file: string; readonly token: string };
+export interface SavedCluster {
+  readonly file: string;
+  readonly token: string;
+  /** All members that start from the file. */
+  readonly founders: readonly MemberConfig[];
+}
+
+/** A learner that the cluster has accepted. */
+export interface Joining {
+  readonly clusterId: string;
+  readonly memberId: string;
+  /** The members of the cluster, including the learner. */
+  readonly members: readonly MemberConfig[];
+}
 
 /**
- * Carries out actions on the members' hosts. vlog-dr does so itself if all members run on this machine;
- * otherwise the operator does.
+ * Starts and stops members, on this machine or on their own hosts. A call that moves old data aside returns
+ * its new location, if that is known.
  */
 export interface MemberControl {
-  /** How long to wait for an action to take effect. */
-  readonly patienceMs: number;
-  /**
-   * Whether the member's process is known to have exited. Always false on hosts that the operator manages.
-   */
+  /** How to wait for a member that was started. */
+  patience(member: MemberConfig): Pick<Wait, 'forMs' | 'diagnose' | 'advice'>;
+  /** Whether the member's process is known to have exited. */
   hasEnded(member: MemberConfig): Promise<boolean>;
   /**
-   * Stops any old member on these addresses and moves its data aside. Returns the data's new location, if
-   * known.
+   * Stops any old member and moves its data aside, before the member is added. If this is absent,
+   * `startJoining` does both.
    */
-  clear(member: MemberConfig, run: Run): Promise<string | undefined>;
-  /** Restores the saved cluster into the member's data directory, and starts the member. */
-  startFirst(member: MemberConfig, run: Run, saved: SavedCluster): Promise<void>;
+  clear?(member: MemberConfig, run: Run): Promise<string | undefined>;
+  /** Replaces any old member with one that starts from the saved cluster. */
+  startRestored(member: MemberConfig, run: Run, saved: SavedCluster): Promise<string | undefined>;
   /** Starts an empty member that joins the existing ones. */
-  startJoining(member: MemberConfig, run: Run, all: readonly MemberConfig[]): Promise<void>;
+  startJoining(member: MemberConfig, run: Run, joining: Joining): Promise<string | undefined>;
 }
 
 export function initialCluster(members: readonly MemberConfig[]): string {

@@ -11,6 +11,12 @@ import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
 /** The identity of a temporary copy. No real cluster ever uses it. */
 const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-look-at' } as const;
 
+interface CopyOptions {
+  readonly mayBeFile: boolean;
+  /** Copies the data directory from the host of a member that cannot serve a snapshot. */
+  readonly fetch?: ((to: string) => Promise<void>) | undefined;
+}
+
 /**
  * Copies a survivor into `dir`, as a snapshot (`survivor.db`) or, for a `file` MetaStore, as a directory
  * (`survivor`). The copy gets its final name last, so a copy with that name is complete.
@@ -18,11 +24,17 @@ const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-lo
 export async function copySurvivor(
   options: EtcdAdminOptions,
   calls: EtcdCalls,
-  { origin, name, mayBeFile }: SurvivorSource & { readonly mayBeFile: boolean },
+  { origin, name, mayBeFile, fetch }: SurvivorSource & CopyOptions,
   dir: string,
 ): Promise<void> {
   if ((await kindOfCopy(dir)) !== undefined) return;
   await makeDirectory(dir);
+  const dataDir = join(dir, 'member');
+  if (origin === 'member' && fetch !== undefined) {
+    await rm(dataDir, { recursive: true, force: true });
+    await fetch(dataDir);
+    return await saveDirectory(options, calls, dataDir, dir);
+  }
   if (origin === 'member') {
     const clientUrl = memberUrl(options, name);
     await calls.assertServesSnapshots({ clientUrl });
@@ -36,9 +48,18 @@ export async function copySurvivor(
   if (mayBeFile && (await isFileMetaStore(name))) return await copyDirectory(name, join(dir, 'survivor'));
   await assertEtcdData(name);
   await assertNotOpen(name);
-  const dataDir = join(dir, 'member');
   await rm(dataDir, { recursive: true, force: true });
   await copyDirectory(name, dataDir);
+  await saveDirectory(options, calls, dataDir, dir);
+}
+
+/** Turns a private copy of a member's data directory into a snapshot in `dir`. */
+async function saveDirectory(
+  options: EtcdAdminOptions,
+  calls: EtcdCalls,
+  dataDir: string,
+  dir: string,
+): Promise<void> {
   await withIsolated(options, calls, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
     saveFrom(clientUrl, dir, options.credentials),
   );
@@ -60,7 +81,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
     const { held, problems } = await readAndClose(await engine.openFile(join(dir, 'survivor')));
     return { engine: 'file', otherKeys: 0, sound: problems.length === 0, problems, ...held };
   }
-  const check = await checkSnapshotFile(join(dir, 'survivor.db'));
+  const digest = await checkSnapshotFile(join(dir, 'survivor.db'));
   const dataDir = join(dir, 'looked-at');
   await restore(join(dir, 'survivor.db'), { ...COPY, dataDir });
   return await withIsolated(options, calls, { ...COPY, dataDir }, async (etcd) => {
@@ -71,7 +92,8 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       calls.countAll(etcd),
       engine.prefix === undefined ? keys : calls.countUnder(etcd, engine.prefix),
     ]);
-    const unchecked = check === 'sound' ? [] : ['It has no checksum, so its integrity cannot be verified.'];
+    const unchecked =
+      digest !== undefined ? [] : ['It has no checksum, so its integrity cannot be verified.'];
     return {
       engine: 'etcd' as const,
       revision,
@@ -86,11 +108,11 @@ export async function readCopy<Registers extends Closable, Held extends object>(
 /** Restores a snapshot into an empty directory. */
 export async function restore(file: string, to: NewMember): Promise<void> {
   await rm(to.dataDir, { recursive: true, force: true });
-  const skip = (await checkSnapshotFile(file)) === 'none' ? ['--skip-hash-check'] : [];
+  const skip = (await checkSnapshotFile(file)) === undefined ? ['--skip-hash-check'] : [];
   await restoreSnapshot([file, ...restoreFlags(to), ...skip]);
 }
 
-export function restoreFlags(to: NewMember): string[] {
+function restoreFlags(to: NewMember): string[] {
   return [
     ...['--data-dir', to.dataDir, '--name', to.name, '--initial-cluster', `${to.name}=${to.peerUrl}`],
     ...['--initial-cluster-token', to.token, '--initial-advertise-peer-urls', to.peerUrl],
@@ -117,6 +139,11 @@ export async function saveFrom(
 export async function kindOfCopy(dir: string): Promise<'etcd' | 'file' | undefined> {
   if (await exists(join(dir, 'survivor.db'))) return 'etcd';
   return (await exists(join(dir, 'survivor'))) ? 'file' : undefined;
+}
+
+/** Returns the digest with which the snapshot in `dir` ends, after checking it. Other copies have none. */
+export async function digestCopy(dir: string): Promise<string | undefined> {
+  return (await kindOfCopy(dir)) === 'etcd' ? await checkSnapshotFile(join(dir, 'survivor.db')) : undefined;
 }
 
 async function copyDirectory(from: string, to: string): Promise<void> {
@@ -153,7 +180,9 @@ async function assertEtcdData(path: string): Promise<void> {
     message:
       `${path} is not the data directory of an etcd member (with member/snap and member/wal) ` +
       'or of a file MetaStore. Nothing was done.',
-    hint: 'Use --snapshot for a file made by `etcdctl snapshot save`, or for a single member/snap/db file.',
+    hint:
+      'If the member has a separate --wal-dir, copy that directory to member/wal. ' +
+      'Use --snapshot for a file made by `etcdctl snapshot save`, or for a single member/snap/db file.',
   });
 }
 
@@ -184,14 +213,14 @@ const CHUNK_BYTES = 1024 * 1024;
 
 /**
  * Recomputes the digest that etcd appends to a snapshot, because `etcdctl snapshot status` does not detect a
- * flipped byte. Returns `none` if the file has no digest (a plain copy of `member/snap/db`), so that its
+ * flipped byte. Returns the digest, or `undefined` if the file has none (a plain copy of `member/snap/db`), so that its
  * integrity cannot be checked.
  */
-async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
+async function checkSnapshotFile(path: string): Promise<string | undefined> {
   const handle = await open(path, 'r');
   try {
     const { size } = await handle.stat();
-    if (size > 0 && size % PAGE_BYTES === 0) return 'none';
+    if (size > 0 && size % PAGE_BYTES === 0) return undefined;
     if (size % PAGE_BYTES !== DIGEST_BYTES) throw damaged(path, 'its size is not valid for a snapshot');
     const hash = createHash('sha256');
     const buffer = Buffer.alloc(CHUNK_BYTES);
@@ -204,7 +233,7 @@ async function checkSnapshotFile(path: string): Promise<'sound' | 'none'> {
     const saved = Buffer.alloc(DIGEST_BYTES);
     await handle.read(saved, 0, DIGEST_BYTES, size - DIGEST_BYTES);
     if (!hash.digest().equals(saved)) throw damaged(path, 'its checksum does not match');
-    return 'sound';
+    return saved.toString('hex');
   } finally {
     await handle.close();
   }

@@ -1,5 +1,5 @@
 import { copyFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fsyncPath, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
 
 /** The subdirectory of `dataDir` that holds a server's snapshots, transaction logs and epochs. */
@@ -25,13 +25,19 @@ export interface StateFile {
  */
 export async function listStateFiles(dataDir: string): Promise<StateFile[]> {
   for (const dir of [join(dataDir, VERSION_DIR), dataDir]) {
-    const files = (await readdir(dir).catch(() => [])).flatMap((name) => {
-      const [, kind, zxid] = STATE_FILE.exec(name) ?? [];
-      return kind === undefined ? [] : [{ path: join(dir, name), name, kind, zxid: BigInt(`0x${zxid}`) }];
-    });
-    if (files.length > 0) return files.sort((a, b) => Number(a.zxid - b.zxid));
+    const files = parseStateFiles((await readdir(dir).catch(() => [])).map((name) => join(dir, name)));
+    if (files.length > 0) return files;
   }
   return [];
+}
+
+/** Returns the snapshots and transaction logs among these paths, oldest first. */
+export function parseStateFiles(paths: readonly string[]): StateFile[] {
+  const files = paths.flatMap((path) => {
+    const [name, kind, zxid] = STATE_FILE.exec(basename(path)) ?? [];
+    return name === undefined || kind === undefined ? [] : [{ path, name, kind, zxid: BigInt(`0x${zxid}`) }];
+  });
+  return files.sort((a, b) => Number(a.zxid - b.zxid));
 }
 
 /** Creates `<dataDir>/version-2` atomically and durably, from the files to copy and the texts to write. */

@@ -1,13 +1,14 @@
-import { readdir, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
-import { shellText } from '../../../core/commandLine.ts';
 import { PortError } from '../../../core/errors.ts';
 import { exists, makeDirectory } from '../../../system/durableFile.ts';
 import type { LocalProcesses } from '../../../system/localProcesses.ts';
-import type { Reporter } from '../../../system/ports.ts';
+import type { Wait } from '../../hosts/wait.ts';
+import type { MemberHosts } from '../hosts/memberHosts.ts';
 import { clearMember, type Run } from '../workDir.ts';
-import { createVersionDir, VERSION_DIR } from './dataDirectory.ts';
+import { createVersionDir, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import { parseZooConfig, toNewData } from './onHost.ts';
 import { findZooKeeper, javaArguments } from './server.ts';
 
 /** The data directory with which every member of the run's new ensemble starts. */
@@ -15,30 +16,31 @@ export function seedDir({ dir }: Run): string {
   return join(dir, 'recovered');
 }
 
-/**
- * Acts on the members' hosts. vlog-dr does so itself if all members run on this machine; otherwise the
- * operator does.
- */
+/** Starts and stops members, on this machine or on their own hosts. */
 export interface MemberControl {
-  /** How long to wait for `replace` to take effect. */
-  readonly patienceMs: number;
+  /** How to wait for `replace` to take effect. */
+  patience(member: ZooKeeperMemberConfig): Pick<Wait, 'forMs' | 'diagnose' | 'advice'>;
   /** Whether the member's process is known to have exited. */
   hasEnded(member: ZooKeeperMemberConfig): Promise<boolean>;
   /**
    * Stops the member, moves its data aside, and starts it with the run's seed. Returns the old data's new
-   * location, if it is known. It is idempotent within a run.
+   * location, if it is known. It is idempotent within a run. A run that found a serving ensemble has no seed,
+   * and the member then starts empty, which is safe only if a majority serves.
    */
-  replace(member: ZooKeeperMemberConfig, run: Run): Promise<string | undefined>;
+  replace(member: ZooKeeperMemberConfig, run: Run, majorityServes: boolean): Promise<string | undefined>;
 }
 
 export class LocalControl implements MemberControl {
-  readonly patienceMs = 120_000;
   readonly #processes: LocalProcesses;
   readonly #maxBufferBytes: number | undefined;
 
   constructor(processes: LocalProcesses, maxBufferBytes: number | undefined) {
     this.#processes = processes;
     this.#maxBufferBytes = maxBufferBytes;
+  }
+
+  patience({ name }: ZooKeeperMemberConfig): ReturnType<MemberControl['patience']> {
+    return { forMs: 120_000, advice: `Its output is in ${this.#processes.output(name)}.` };
   }
 
   async hasEnded({ name }: ZooKeeperMemberConfig): Promise<boolean> {
@@ -51,7 +53,11 @@ export class LocalControl implements MemberControl {
     const current = join(dataDir, VERSION_DIR);
     const seed = seedDir(run);
     await makeDirectory(dataDir);
-    const old = await clearMember(run, { name, data: current, stop: () => this.#processes.stop(name) });
+    const stop = () => this.#processes.stop(name);
+    const old = await clearMember(run, { name, data: current, stop });
+    const logDir = await findLocalLogDir(member);
+    if (logDir !== undefined)
+      await clearMember(run, { name: `${name}.log`, data: join(logDir, VERSION_DIR), stop });
     if (!(await exists(current))) {
       const names = await readdir(join(seed, VERSION_DIR));
       await createVersionDir(
@@ -75,41 +81,43 @@ export class LocalControl implements MemberControl {
   }
 }
 
-/** Prints the commands for each host. The run continues once the members serve the new data. */
-export class OperatorControl implements MemberControl {
-  readonly patienceMs = 60 * 60_000;
-  readonly #reporter: Reporter;
-  readonly #printed = new Set<string>();
+/** Gives members on other machines the run's seed. */
+export class RemoteControl implements MemberControl {
+  readonly #hosts: MemberHosts;
+  /** A member does not serve until a majority has been replaced, and must not be replaced again meanwhile. */
+  readonly #replaced = new Set<string>();
 
-  constructor(reporter: Reporter) {
-    this.#reporter = reporter;
+  constructor(hosts: MemberHosts) {
+    this.#hosts = hosts;
   }
 
+  patience({ name }: ZooKeeperMemberConfig): ReturnType<MemberControl['patience']> {
+    return this.#hosts.patience(name);
+  }
+
+  /** A stopped service proves nothing, because its host may have replaced one that still runs. */
   async hasEnded(): Promise<boolean> {
     return false;
   }
 
-  async replace(member: ZooKeeperMemberConfig, run: Run): Promise<undefined> {
-    const [runId, seed] = [run.runId, seedDir(run)];
-    // The default is that of the Debian package.
-    const { name, address, dataDir = '/var/lib/zookeeper', location } = member;
-    if (this.#printed.has(name)) return;
-    this.#printed.add(name);
-    const current = shellText([`${dataDir}/${VERSION_DIR}`]);
-    const host = [name === address ? [] : address, location ?? []].flat().join(', ');
-    this.#reporter.note(
-      [
-        `On the host of ${name}${host === '' ? '' : ` (${host})`}, ` +
-          `unless you have already done this for run ${runId}:`,
-        `# copy the directory ${join(seed, VERSION_DIR)} from this machine to that ` +
-          'host as ./recovered, then run:',
-        'systemctl stop zookeeper',
-        `[ ! -e ${current} ] || mv -T ${current} ${current}.${runId}.old`,
-        `cp -rT recovered ${current} && chown -R --reference=${shellText([dataDir])} ${current}`,
-        `# if zoo.cfg sets a dataLogDir, move the ${VERSION_DIR} in it aside too; ` +
-          'on a new disk, restore the myid file',
-        'systemctl start zookeeper',
-      ].join('\n    '),
-    );
+  async replace(
+    member: ZooKeeperMemberConfig,
+    run: Run,
+    majorityServes: boolean,
+  ): Promise<string | undefined> {
+    if (this.#replaced.has(member.name)) return undefined;
+    const [snapshot] = await listStateFiles(seedDir(run));
+    if (snapshot === undefined && !majorityServes)
+      throw new PortError('notFound', { subject: 'the new data', message: `not found in ${seedDir(run)}` });
+    const movedTo = await this.#hosts.replace(member.name, toNewData(member, snapshot), run.runId);
+    this.#replaced.add(member.name);
+    return movedTo;
   }
+}
+
+/** The separate directory of the transaction logs of a member on this machine, if it has one. */
+export async function findLocalLogDir(member: ZooKeeperMemberConfig): Promise<string | undefined> {
+  const text = await readFile(member.configFile ?? '', 'utf8').catch(() => '');
+  const logDir = member.dataLogDir ?? parseZooConfig(text).get('dataLogDir');
+  return logDir === member.dataDir ? undefined : logDir;
 }

@@ -1,5 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { shellText } from '../../../core/commandLine.ts';
 import { attempt, isPortError, PortError, reasonOf, refusal } from '../../../core/errors.ts';
 import { logsText } from '../../../core/logNames.ts';
 import { ROOT as STORE_ROOT } from '../../../log/loglets/zookeeper/znodes.ts';
@@ -15,24 +16,56 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { exists } from '../../../system/durableFile.ts';
 import type { SurvivorContents } from '../admin.ts';
 import { chainsIn } from '../etcd/options.ts';
-import { createVersionDir, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import { createVersionDir, listStateFiles, parseStateFiles, VERSION_DIR } from './dataDirectory.ts';
 import type { PrivateServer } from './privateServer.ts';
 
 const LISTINGS_AT_ONCE = 64;
 
-/** Copies the snapshots and transaction logs of a data directory, unless the copy already exists. */
-export async function copyDataDirectory(source: string, copy: string): Promise<void> {
+const ONE_DIRECTORY = `If the member has a separate \`dataLogDir\`, copy the files of both ${VERSION_DIR} directories into one.`;
+
+/**
+ * Copies the snapshots and transaction logs of a data directory, unless the copy already exists. `logDir` is
+ * the member's separate directory of transaction logs.
+ */
+export async function copyDataDirectory(source: string, copy: string, logDir?: string): Promise<void> {
   if (await exists(join(copy, VERSION_DIR))) return;
-  const files = await listStateFiles(source);
+  const files = [
+    ...(await listStateFiles(source)),
+    ...(logDir === undefined ? [] : await listStateFiles(logDir)),
+  ];
   if (files.some(({ kind }) => kind === 'snapshot')) return await createVersionDir(copy, files);
   const listing = await readdir(source).catch((error: unknown) => reasonOf(error));
   throw refusal('E_USAGE', {
     message:
       `${source} ` +
       `${typeof listing === 'string' ? `cannot be read: ${listing}` : 'holds no ZooKeeper snapshot.'}`,
-    hint:
-      "Pass a member's `dataDir`, which contains `version-2`. " +
-      'If the member has a separate `dataLogDir`, copy the files of both into one directory.',
+    hint: `Pass a member's \`dataDir\`, which contains \`${VERSION_DIR}\`. ${ONE_DIRECTORY}`,
+  });
+}
+
+/**
+ * ZooKeeper starts from a snapshot alone without complaint, although the snapshot may be as old as the
+ * ensemble. An operator who copies only the `dataDir` of a member with a `dataLogDir` would lose all later
+ * writes.
+ */
+export async function assertHasLog(source: string): Promise<void> {
+  const files = await listStateFiles(source);
+  const newest = files.at(-1);
+  if (newest === undefined || files.some(({ kind }) => kind === 'log')) return;
+  throw refusal('E_USAGE', {
+    message: `${source} holds no transaction log, so it lacks every write since its last snapshot.`,
+    hint: `${ONE_DIRECTORY} If the log is lost, pass \`${shellText(['--snapshot', newest.path])}\` instead.`,
+  });
+}
+
+/** Copies a snapshot that the operator has chosen to use without its transaction log. */
+export async function copySnapshot(path: string, copy: string): Promise<void> {
+  if (await exists(join(copy, VERSION_DIR))) return;
+  const files = parseStateFiles([path]).filter(({ kind }) => kind === 'snapshot');
+  if (files.length > 0 && (await exists(path))) return await createVersionDir(copy, files);
+  throw refusal('E_USAGE', {
+    message: `${path} is not a ZooKeeper snapshot, which is a file named snapshot.ZXID.`,
+    hint: "Pass a copy of a member's data directory with --data-dir.",
   });
 }
 
@@ -118,6 +151,6 @@ export function unreadableMember(name: string): PortError {
     subject: `ZooKeeper member ${name}`,
     message:
       'it serves no reads without a quorum. ' +
-      'To use its data, copy its data directory to this machine and pass the copy with --data-dir',
+      'To use its data, copy its `dataDir` and any `dataLogDir` to this machine and pass the copy with --data-dir',
   });
 }

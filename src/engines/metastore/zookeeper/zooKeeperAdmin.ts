@@ -1,10 +1,11 @@
 import { join } from 'node:path';
+import type { ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
 import type { MemberConfig } from '../../../config/members.ts';
-import type { ZooKeeperMetaStoreConfig } from '../../../config/schema/metaStore.ts';
 import { listZooKeeperMembers, type ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { attempt, DrError, isPortError, PortError, refusal } from '../../../core/errors.ts';
+import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
+import { listOf } from '../../../core/text.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import {
   ZooKeeperMetaStore,
@@ -16,9 +17,11 @@ import { exists } from '../../../system/durableFile.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
+import { waitFor } from '../../hosts/wait.ts';
 import type {
   Isolated,
   Joined,
+  MemberHost,
   MemberStatus,
   MetaStoreAdmin,
   NewCluster,
@@ -26,12 +29,26 @@ import type {
   SurvivorContents,
   SurvivorSource,
 } from '../admin.ts';
+import {
+  findMember,
+  type HostsContext,
+  listMembersWithData,
+  type MemberHosts,
+} from '../hosts/memberHosts.ts';
 import { markOpened, WorkDir } from '../workDir.ts';
-import { chooseEpoch, createSeed, listStateFiles } from './dataDirectory.ts';
-import { LocalControl, type MemberControl, OperatorControl, seedDir } from './memberControl.ts';
+import { chooseEpoch, createSeed, listStateFiles, VERSION_DIR } from './dataDirectory.ts';
+import {
+  findLocalLogDir,
+  LocalControl,
+  type MemberControl,
+  RemoteControl,
+  seedDir,
+} from './memberControl.ts';
 import { type PrivateServer, withPrivateServer } from './privateServer.ts';
 import {
+  assertHasLog,
   copyDataDirectory,
+  copySnapshot,
   holdsLoglets,
   optionsForCopy,
   readContents,
@@ -41,6 +58,8 @@ import {
 
 export interface ZooKeeperAdminOptions {
   readonly config: ZooKeeperMetaStoreConfig;
+  /** Used without `localRunDir`. */
+  readonly openHosts: (answers: HostsContext['answers']) => MemberHosts;
   readonly driver: ZooKeeperMetaStoreOptions;
   /** The URL of the ensemble for ZooKeeper loglets, which may be the same ensemble. */
   readonly logletUrl?: string | undefined;
@@ -55,6 +74,8 @@ const TOKEN_PATH = '/ensemble';
 const ELECTION = { forMs: 10_000, everyMs: 200 };
 /** A private server that has just started may need longer than a production ensemble. */
 const COPY_TIMEOUT_MS = 30_000;
+const WITHOUT_LOG =
+  'It has no transaction log, so it lacks every later write, also those of other applications.';
 const HOLDS_LOGLETS =
   'It also holds ZooKeeper loglets, and may lack their latest entries and seals. ' +
   'Its chains are used as evidence, but it is not restored.';
@@ -70,21 +91,24 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   readonly members: readonly MemberConfig[];
   readonly #options: ZooKeeperAdminOptions;
   readonly #configs: readonly ZooKeeperMemberConfig[];
+  readonly #hosts: MemberHosts | undefined;
   readonly #control: MemberControl;
   readonly #closing = new AbortController();
   readonly #work: WorkDir;
 
   constructor(options: ZooKeeperAdminOptions) {
-    const { config, clock, reporter } = options;
+    const { config, clock, openHosts } = options;
     const { localRunDir, maxBufferBytes } = config;
     const scheme = parseZooKeeperUrl(config.url).usesTls ? 'zks' : 'zk';
-    this.controlledBy = localRunDir === undefined ? 'operator' : 'tool';
     this.#options = options;
     this.#configs = listZooKeeperMembers(config);
-    this.#control =
-      localRunDir === undefined
-        ? new OperatorControl(reporter)
-        : new LocalControl(new LocalProcesses(localRunDir, clock), maxBufferBytes);
+    if (localRunDir === undefined) {
+      this.#hosts = openHosts(
+        async (name) => (await this.#observe(findMember(this.members, name))).state !== 'silent',
+      );
+      this.#control = new RemoteControl(this.#hosts);
+    } else this.#control = new LocalControl(new LocalProcesses(localRunDir, clock), maxBufferBytes);
+    this.controlledBy = this.#hosts?.controlledBy ?? 'tool';
     this.#work = new WorkDir(options);
     // The membership never changes, so the peer ports are not needed. The client address identifies a member.
     this.members = this.#configs.map(({ name, address, dataDir, location }) => ({
@@ -106,14 +130,18 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     });
   }
 
-  async leftHere(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
-    const dirs = this.controlledBy === 'tool' ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
+  async inspectHosts(): Promise<readonly MemberHost[]> {
+    return (await this.#hosts?.inspect()) ?? [];
+  }
+
+  async findUnnamed(silent: readonly MemberConfig[]): Promise<readonly SurvivorSource[]> {
+    const dirs = this.#hosts === undefined ? silent.flatMap(({ dataDir }) => dataDir ?? []) : [];
     for await (const run of this.#work.unfinished()) {
       if (!(await exists(seedDir(run)))) continue;
       dirs.push(seedDir(run));
       break;
     }
-    const found: SurvivorSource[] = [];
+    const found = listMembersWithData(await this.inspectHosts(), silent);
     for (const name of dirs)
       if ((await listStateFiles(name)).some(({ kind }) => kind === 'snapshot'))
         found.push({ origin: 'data directory', name });
@@ -121,34 +149,47 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   }
 
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<SurvivorContents> {
-    if (source.origin === 'snapshot')
-      throw refusal('E_USAGE', {
-        message: '--snapshot applies only to etcd.',
-        hint: "Pass a copy of a ZooKeeper member's data directory with --data-dir.",
-      });
     const member =
       source.origin === 'member' ? this.members.find(({ name }) => name === source.name) : undefined;
     // Such a member belongs to a second ensemble that serves at the configured addresses.
     const status = member && (await this.#observe(member));
     if (status?.state === 'serves')
       return await readContents(this.#optionsFor([status]), BigInt(status.revision ?? 0));
-    if (member !== undefined && this.controlledBy === 'operator') throw unreadableMember(member.name);
-    // A member without a quorum writes nothing, so its directory can be copied while it runs.
-    let original = member?.dataDir ?? source.name;
-    if (keep !== undefined) {
-      await copyDataDirectory(original, this.#copyDir(keep.runId, source));
-      original = this.#copyDir(keep.runId, source);
-    }
+    const saved = keep && this.#copyDir(keep.runId, source);
+    if (saved !== undefined) await this.#copy(source, saved);
     return await this.#work.withScratch('copy', async (scratch) => {
-      await copyDataDirectory(original, scratch);
+      await (saved === undefined ? this.#copy(source, scratch) : copyDataDirectory(saved, scratch));
       return await this.#withServer(scratch, async (options, { zxid }) => {
         const reverted = await revertUnconfirmed(options);
         const contents = await readContents(options, zxid);
-        const problems = [...reverted, ...contents.problems];
+        const problems = listOf(
+          source.origin === 'snapshot' && WITHOUT_LOG,
+          ...reverted,
+          ...contents.problems,
+        );
         if (!(await holdsLoglets(options, this.#options.logletUrl))) return { ...contents, problems };
         return { ...contents, sound: false, problems: [...problems, HOLDS_LOGLETS] };
       });
     });
+  }
+
+  /** A member without a quorum writes nothing, so its directory can be copied while it runs. */
+  async #copy({ origin, name }: SurvivorSource, to: string): Promise<void> {
+    if (await exists(join(to, VERSION_DIR))) return;
+    if (origin === 'snapshot') return await copySnapshot(name, to);
+    const hosts = this.#hosts;
+    if (origin === 'member' && hosts !== undefined) {
+      if (hosts.fetch === undefined) throw unreadableMember(name);
+      return await hosts.fetch(name, to);
+    }
+    const local = this.#configs.find(
+      (one) => !hosts && name === (origin === 'member' ? one.name : one.dataDir),
+    );
+    if (local !== undefined)
+      return await copyDataDirectory(local.dataDir ?? '', to, await findLocalLogDir(local));
+    // A seed has no log.
+    if (!this.#work.contains(name)) await assertHasLog(name);
+    await copyDataDirectory(name, to);
   }
 
   async isolated<T>(
@@ -194,34 +235,36 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   async add(member: MemberConfig, to: Joined): Promise<StartedMember> {
     const run = this.#work.run(to.runId);
     const replaced = [...to.through, member];
-    const findWaiting = async () =>
-      (await Promise.all(replaced.map((one) => this.#observe(one)))).filter(
-        ({ clusterId }) => clusterId !== to.clusterId,
-      );
+    const observed = await Promise.all(replaced.map((one) => this.#observe(one)));
+    const waiting = observed.filter(({ clusterId }) => clusterId !== to.clusterId);
+    const majorityServes = isMajority(observed.length - waiting.length, this.members.length);
     let movedTo: string | undefined;
     // The earlier members are included in case the run was interrupted before they started.
-    for (const { name } of await findWaiting()) {
-      const moved = await this.#control.replace(this.#configOf(name), run);
+    for (const { name } of waiting) {
+      const moved = await this.#control.replace(this.#configOf(name), run, majorityServes);
       if (name === member.name) movedTo = moved;
     }
     if (isMajority(replaced.length, this.members.length)) {
-      const schedule = { forMs: this.#control.patienceMs, everyMs: 200, signal: this.#closing.signal };
-      const [late] = await pollUntil(
-        this.#options.clock,
-        schedule,
-        findWaiting,
-        ({ length }) => length === 0,
-      );
-      if (late !== undefined)
-        throw new PortError('unavailable', {
-          subject: `ZooKeeper ${late.name}`,
-          message:
-            `it does not serve the new data at ${late.clientUrl} ` +
-            `(${late.detail ?? 'it serves other data'})`,
-        });
+      await Promise.all(replaced.map((one) => this.#untilServing(one, to.clusterId)));
       await markOpened(run);
     }
     return { name: member.name, ...omitUndefined({ movedTo }) };
+  }
+
+  async #untilServing(member: MemberConfig, clusterId: string): Promise<void> {
+    const goal = `${member.name} to serve the new data at ${member.clientUrl}`;
+    const reason = await waitFor(this.#options, {
+      ...this.#control.patience(this.#configOf(member.name)),
+      goal,
+      everyMs: 200,
+      signal: this.#closing.signal,
+      attempt: async () => {
+        const status = await this.#observe(member);
+        if (status.clusterId !== clusterId) throw new Error(status.detail || 'it serves other data');
+      },
+    });
+    if (reason !== undefined)
+      throw new PortError('unavailable', { subject: `Waiting for ${goal}`, message: reason });
   }
 
   registers(members: readonly MemberConfig[]): MetaStore {
@@ -273,13 +316,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   }
 
   #configOf(name: string): ZooKeeperMemberConfig {
-    const config = this.#configs.find((member) => member.name === name);
-    if (config !== undefined) return config;
-    throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message:
-        `The plan names the ZooKeeper member ${name}, which is no longer in the configuration. ` +
-        'That member was not changed.',
-    });
+    return findMember(this.#configs, name);
   }
 
   #withServer<T>(

@@ -9,7 +9,14 @@ import { isProgram, programInPath } from '../../../system/processes.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import { readMarker } from '../observe/marker.ts';
-import { listOrEmpty, listPartitionStores, nodeDirectory, ownDirectory } from './dataLayout.ts';
+import {
+  findSeparateWal,
+  listOrEmpty,
+  listPartitionStores,
+  nodeDirectory,
+  ownDirectory,
+  WAL_FILE,
+} from './dataLayout.ts';
 import { connectTo, findLockHolder } from './localEvidence.ts';
 
 /** The subdirectory that holds a node's part of the built-in metadata store. */
@@ -88,6 +95,7 @@ export class LocalNodeControl implements NodeControl {
       (name) => !name.endsWith('.old') && name !== 'lost+found',
     );
     if (names.length === 0) return;
+    await setWalAside(nodeDir, runId);
     const aside = join(nodeDir, `data.${runId}.old`);
     await mkdir(aside, { recursive: true });
     for (const name of names) await rename(join(nodeDir, name), join(aside, name));
@@ -116,6 +124,19 @@ export class LocalNodeControl implements NodeControl {
       });
     await this.#processes.start(node.name, await serverProgram(), ['-c', configFile, '--no-logo']);
   }
+}
+
+/** Does on this machine what `SET_WAL_ASIDE` does on others. */
+async function setWalAside(nodeDir: string, runId: string): Promise<void> {
+  const wal = await findSeparateWal(nodeDir);
+  if (wal === undefined || (await exists(join(wal, 'CURRENT')))) return;
+  const names = (await listOrEmpty(wal)).filter((name) => WAL_FILE.test(name));
+  for (const name of names) {
+    let aside = join(wal, `${name}.${runId}.old`);
+    while (await exists(aside)) aside += '.old';
+    await rename(join(wal, name), aside);
+  }
+  if (names.length > 0) await syncDirectory(wal);
 }
 
 function dataDirOf({ name, dataDir }: NodeLocation): string {

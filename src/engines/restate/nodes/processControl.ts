@@ -3,16 +3,25 @@ import type { ProcessControl } from '../../../config/config.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
-import { pollUntil } from '../../../system/retry.ts';
+import { commandsFor, type HostCommands } from '../../hosts/printedCommands.ts';
+import { waitFor } from '../../hosts/wait.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import { readMarker } from '../observe/marker.ts';
 import type { NodeWatch } from '../observe/nodeWatch.ts';
-import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS } from './dataLayout.ts';
+import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS, SET_WAL_ASIDE } from './dataLayout.ts';
 import { METADATA_DIRECTORY } from './local.ts';
-import { commandsFor, defaultDataDir, type NodeCommands } from './printedCommands.ts';
 
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
+
+/** The node's data directory if the configuration names none. */
+export function defaultDataDir({ kind }: ProcessControl, nodeName: string): string {
+  return `${kind === 'docker' || kind === 'kubernetes' ? '/restate-data' : '/var/lib/restate'}/${nodeName}`;
+}
+
+export async function assertAnswers(watch: Pick<NodeWatch, 'answers'>, node: NodeLocation): Promise<void> {
+  if (!(await watch.answers(node))) throw new Error(`it does not answer at ${node.address}`);
+}
 
 interface OperatorContext {
   readonly processControl: ProcessControl;
@@ -61,15 +70,22 @@ export class OperatorNodeControl implements NodeControl {
     const loop = `for d in * ${CLUSTER_MARK}; do case "$d" in *.old|lost+found) ;; *) ${move};; esac; done`;
     // If the operator runs the script twice, it must finish an interrupted move, but leave the new node's
     // data.
-    const script = `[ ! -e ${aside} ] || exit 0; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`;
+    const script = `[ ! -e ${aside} ] || exit 0; run=${runId}; ${SET_WAL_ASIDE}; mkdir -p ${partial} && ${loop} && mv ${partial} ${aside}`;
     this.#setAside(node, shellText(['sh', '-c', script]), 'all its old data');
   }
 
   async start(node: NodeLocation): Promise<void> {
     if (await this.#context.watch.answers(node)) return;
     this.#report(node, ({ start }) => ['# start the node again with the same settings:', ...start]);
-    if (await pollUntil(this.#context.clock, PATIENCE, () => this.#context.watch.answers(node))) return;
-    const message = `waited an hour for the node to be started, but it does not answer at ${node.address}`;
+    const { log } = commandsFor(this.#context.processControl, node);
+    const reason = await waitFor(this.#context, {
+      ...PATIENCE,
+      goal: `you to start ${node.name}`,
+      attempt: () => assertAnswers(this.#context.watch, node),
+      advice: log && `If you have, \`${log}\` shows its errors.`,
+    });
+    if (reason === undefined) return;
+    const message = `waited an hour for the node to be started, but ${reason}`;
     throw new PortError('unavailable', { subject: `restate ${node.name}`, message });
   }
 
@@ -88,7 +104,7 @@ export class OperatorNodeControl implements NodeControl {
     return own;
   }
 
-  #report(node: NodeLocation, lines: (commands: NodeCommands) => readonly string[]): void {
+  #report(node: NodeLocation, lines: (commands: HostCommands) => readonly string[]): void {
     const commands = commandsFor(this.#context.processControl, node);
     this.#context.reporter.note([`${commands.where} (${node.address}):`, ...lines(commands)].join('\n    '));
   }

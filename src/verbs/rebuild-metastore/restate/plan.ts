@@ -270,9 +270,9 @@ export function planNewEtcd(
   remains: EtcdRemains,
   { growTo, token }: { readonly growTo: number; readonly token: string },
 ): NewEtcd | undefined {
-  const { members, serving, survivors, chosen } = remains;
+  const { members, serving, hosts, survivors, chosen } = remains;
   const start = serving.length > 0 ? 'running' : chosen === undefined ? 'empty' : 'survivor';
-  const placement = placeMembers({ engine: 'etcd', members, serving, chosen, growTo }, start);
+  const placement = placeMembers({ engine: 'etcd', members, serving, hosts, chosen, growTo }, start);
   if (start === 'running' && placement.additions.length === 0) return undefined;
   return {
     start,

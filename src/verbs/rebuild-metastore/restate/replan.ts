@@ -152,10 +152,11 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
     JSON.stringify([
       etcd?.start,
       etcd?.first?.name,
+      etcd?.cofounders?.map(({ name }) => name),
       etcd?.additions.map(({ name }) => name),
       etcd?.survivors.filter(({ chosen }) => chosen).map(({ name }) => name),
     ]);
-  return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data has changed'];
+  return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data or the usable hosts have changed'];
 }
 
 export interface RegistersApplyInput {

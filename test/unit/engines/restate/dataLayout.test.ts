@@ -118,3 +118,24 @@ test.each(RUNNERS)(
     expect(await readdir(join(dir, 'n1'))).toEqual(['db']);
   },
 );
+
+test.each(RUNNERS)('%s sets aside a separate write-ahead log together with the data', async (_, open) => {
+  await write({
+    'n2/log-store/OPTIONS-000009': '  wal_dir=/unused\n',
+    'n2/log-store/OPTIONS-000010': `  wal_dir=${dir}/fast disk\n`,
+    'fast disk/000004.log': 'records',
+    'fast disk/other.log': '',
+  });
+  await open().setDataAside({ name: 'n2', address: 'http://n2', dataDir: dir }, 'RUN');
+  expect((await readdir(join(dir, 'fast disk'))).sort()).toEqual(['000004.log.RUN.old', 'other.log']);
+});
+
+test.each(RUNNERS)('%s leaves the log of the node from which a directory was copied', async (_, open) => {
+  await write({
+    'n2/log-store/OPTIONS-000010': `  wal_dir=${dir}/n1/log-store\n`,
+    'n1/log-store/CURRENT': '',
+    'n1/log-store/000004.log': 'records',
+  });
+  await open().setDataAside({ name: 'n2', address: 'http://n2', dataDir: dir }, 'RUN');
+  expect((await readdir(join(dir, 'n1/log-store'))).sort()).toEqual(['000004.log', 'CURRENT']);
+});

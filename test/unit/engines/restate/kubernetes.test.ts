@@ -1,10 +1,10 @@
 import type { V1Pod } from '@kubernetes/client-node';
 import { describe, expect, test } from 'vitest';
 import type { KubernetesControl } from '../../../../src/config/config.ts';
-import { DriverNodeControl } from '../../../../src/engines/restate/nodes/drivers/driverNodeControl.ts';
-import type { KubernetesApi } from '../../../../src/engines/restate/nodes/drivers/kubernetes/api.ts';
-import { KubernetesDriver } from '../../../../src/engines/restate/nodes/drivers/kubernetes/driver.ts';
-import { PortForwards } from '../../../../src/engines/restate/nodes/drivers/kubernetes/portForward.ts';
+import type { KubernetesApi } from '../../../../src/engines/hosts/kubernetes/api.ts';
+import { KubernetesDriver } from '../../../../src/engines/hosts/kubernetes/driver.ts';
+import { PortForwards } from '../../../../src/engines/hosts/kubernetes/portForward.ts';
+import { DriverNodeControl } from '../../../../src/engines/restate/nodes/driverNodeControl.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { standingCluster } from '../../../support/restate/standingCluster.ts';

@@ -1,18 +1,18 @@
-import type { KubernetesControl, RestateConfig } from '../../../../config/config.ts';
-import type { Clock, Reporter } from '../../../../system/ports.ts';
-import type { AddressResolver } from '../../client/dialer.ts';
+import type { KubernetesControl, MemberProcessControl, ProcessControl } from '../../config/config.ts';
+import type { Clock, Reporter } from '../../system/ports.ts';
 import { dockerDriver } from './docker.ts';
+import type { HostDriver, HostedServer, MemberDriver } from './driver.ts';
 import { hooksDriver } from './hooks.ts';
-import type { NodeDriver } from './nodeDriver.ts';
 import { localRunner, sshRunner } from './runner.ts';
+import { SshSharing } from './sshSharing.ts';
 import { systemdDriver } from './systemd.ts';
 
 /** What the configured `processControl` provides. Opening it contacts nothing. */
 export interface Platform {
   /** Absent if the commands are only printed. */
-  readonly driver?: NodeDriver;
-  /** Present if the nodes are reached through port-forwards. */
-  readonly resolve?: AddressResolver;
+  readonly driver?: HostDriver;
+  /** Present if the servers are reached through port-forwards. It returns the address to dial. */
+  readonly resolve?: (advertised: string) => Promise<string | undefined>;
   close?(): Promise<void>;
 }
 
@@ -21,8 +21,9 @@ interface PlatformContext {
   readonly reporter: Reporter;
 }
 
+/** Opens the driver for Restate's nodes. */
 export async function openPlatform(
-  { processControl: control, nodes }: Pick<RestateConfig, 'processControl' | 'nodes'>,
+  { processControl: control, nodes }: { processControl: ProcessControl; nodes: readonly HostedServer[] },
   context: PlatformContext,
 ): Promise<Platform> {
   if (control.kind === 'hooks') return { driver: hooksDriver(control) };
@@ -33,9 +34,25 @@ export async function openPlatform(
   return { driver: dockerDriver(ssh === undefined ? localRunner(sudo) : sshRunner(ssh, sudo)) };
 }
 
+/** Opens the driver for the members of a MetaStore. */
+export async function openMemberDriver(
+  control: MemberProcessControl,
+  context: PlatformContext,
+): Promise<MemberDriver> {
+  if (control.kind === 'hooks') return hooksDriver(control);
+  if (control.kind === 'systemd')
+    return systemdDriver(control, sshRunner(control.ssh ?? {}, control.sudo ?? false, new SshSharing()));
+  const [{ KubernetesApi }, { KubernetesMemberDriver }] = await Promise.all([
+    import('./kubernetes/api.ts'),
+    import('./kubernetes/memberDriver.ts'),
+  ]);
+  const api = new KubernetesApi(control, { isLazy: true });
+  return new KubernetesMemberDriver({ ...context, api, target: control }, control.helperImage);
+}
+
 async function openKubernetes(
   control: KubernetesControl,
-  nodes: RestateConfig['nodes'],
+  nodes: readonly HostedServer[],
   { clock, reporter }: PlatformContext,
 ): Promise<Platform> {
   if (!control.automatic && !control.portForward) return {};

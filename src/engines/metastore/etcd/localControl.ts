@@ -1,23 +1,22 @@
 import { readdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
-import { shellText } from '../../../core/commandLine.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
 import { exists, makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
 import { replaceFileAt } from '../../../system/files.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
-import type { Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { clearMember, type Run } from '../workDir.ts';
 import { cleanEnvironment, programFailed } from './isolated.ts';
 import {
   type EtcdAdminOptions,
   initialCluster,
+  type Joining,
   type MemberControl,
   memberFlags,
   type SavedCluster,
 } from './options.ts';
-import { restore, restoreFlags } from './survivors.ts';
+import { restore } from './survivors.ts';
 
 /** Shorter than the seven seconds that etcd itself would wait; see `startJoining`. */
 const SNAPSHOT_MS = 5_000;
@@ -34,13 +33,16 @@ const POLL_MS = 20;
  *   4. Move the new directory into place, and start the member.
  */
 export class LocalControl implements MemberControl {
-  readonly patienceMs = 60_000;
   readonly #options: EtcdAdminOptions;
   readonly #processes: LocalProcesses;
 
   constructor(options: EtcdAdminOptions, runDir: string) {
     this.#options = options;
     this.#processes = new LocalProcesses(runDir, options.clock);
+  }
+
+  patience({ name }: MemberConfig): ReturnType<MemberControl['patience']> {
+    return { forMs: 60_000, advice: `Its output is in ${this.#processes.output(name)}.` };
   }
 
   async hasEnded(member: MemberConfig): Promise<boolean> {
@@ -52,7 +54,13 @@ export class LocalControl implements MemberControl {
     return await clearMember(run, { name, data: dataDirOf(member), stop: () => this.#processes.stop(name) });
   }
 
-  async startFirst(member: MemberConfig, run: Run, { file, token }: SavedCluster): Promise<void> {
+  async startRestored(member: MemberConfig, run: Run, saved: SavedCluster): Promise<string | undefined> {
+    const movedTo = await this.clear(member, run);
+    await this.#startFirst(member, run, saved);
+    return movedTo;
+  }
+
+  async #startFirst(member: MemberConfig, run: Run, { file, token }: SavedCluster): Promise<void> {
     if ((await this.#processes.state(member.name)) === 'running') return;
     const dataDir = dataDirOf(member);
     const fresh = `${dataDir}.${run.runId}.new`;
@@ -67,10 +75,10 @@ export class LocalControl implements MemberControl {
     await this.#start(member, firstFlags(member, token));
   }
 
-  async startJoining(member: MemberConfig, _: Run, all: readonly MemberConfig[]): Promise<void> {
+  async startJoining(member: MemberConfig, _: Run, { members }: Joining): Promise<undefined> {
     if ((await this.#processes.state(member.name)) === 'running') return;
     await makeDirectory(dirname(dataDirOf(member)));
-    const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
+    const flags = ['--initial-cluster', initialCluster(members), '--initial-cluster-state', 'existing'];
     await this.#start(member, flags);
     // The member's first request to the leader is lost when a snapshot arrives. A restart avoids the seven
     // seconds that it would wait before retrying.
@@ -114,61 +122,4 @@ function dataDirOf({ name, dataDir }: MemberConfig): string {
     hint: 'Add `dataDir` to its entry in `metaStore.members`.',
     context: { member: name },
   });
-}
-
-/**
- * Controls members on hosts that vlog-dr cannot reach. It prints the exact commands for each host, and the
- * run continues once they take effect: the member's address reports the new cluster's id, and a read
- * succeeds.
- */
-export class OperatorControl implements MemberControl {
-  /** The operator needs time to read the instructions, reach the hosts and copy files. */
-  readonly patienceMs = 60 * 60_000;
-  readonly #reporter: Reporter;
-
-  constructor(reporter: Reporter) {
-    this.#reporter = reporter;
-  }
-
-  async hasEnded(): Promise<boolean> {
-    return false;
-  }
-
-  async clear(member: MemberConfig, { runId }: Run): Promise<undefined> {
-    const dataDir = usualDataDir(member);
-    this.#report(member, [
-      '# stop and disable the old etcd, and keep its data:',
-      'systemctl disable --now etcd',
-      `[ ! -e ${dataDir} ] || mv ${dataDir} ${dataDir}.${runId}.old`,
-    ]);
-  }
-
-  async startFirst(member: MemberConfig, _: Run, { file, token }: SavedCluster): Promise<void> {
-    const dataDir = usualDataDir(member);
-    this.#report(member, [
-      `# copy ${file} from this machine to that host as recovered.db, then run:`,
-      'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore recovered.db ' +
-        `${shellText(restoreFlags({ ...member, dataDir, token }))}`,
-      '# start etcd with its previous settings (certificates, system user) and these flags:',
-      `etcd ${shellText([...memberFlags(member, dataDir), ...firstFlags(member, token)])}`,
-    ]);
-  }
-
-  async startJoining(member: MemberConfig, _: Run, all: readonly MemberConfig[]): Promise<void> {
-    const flags = ['--initial-cluster', initialCluster(all), '--initial-cluster-state', 'existing'];
-    this.#report(member, [
-      '# start etcd with an empty data directory, its previous settings, and these flags:',
-      `etcd ${shellText([...memberFlags(member, usualDataDir(member)), ...flags])}`,
-    ]);
-  }
-
-  #report({ name, clientUrl, location }: MemberConfig, lines: readonly string[]): void {
-    const place = location === undefined ? '' : `, ${location}`;
-    this.#reporter.note([`On the host of ${name} (${clientUrl}${place}):`, ...lines].join('\n    '));
-  }
-}
-
-/** The configured data directory, or else the default of the Debian package. */
-function usualDataDir({ dataDir }: MemberConfig): string {
-  return dataDir ?? '/var/lib/etcd/default';
 }

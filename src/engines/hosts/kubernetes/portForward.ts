@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, isIP, type Server, type Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import type { V1Pod } from '@kubernetes/client-node';
-import { hostName } from '../../../../../config/restateAddresses.ts';
-import { DrError, ignorePortError } from '../../../../../core/errors.ts';
-import type { Clock } from '../../../../../system/ports.ts';
-import type { NodeLocation } from '../../../cluster.ts';
+import { hostName } from '../../../config/restateAddresses.ts';
+import { DrError, ignorePortError } from '../../../core/errors.ts';
+import type { Clock } from '../../../system/ports.ts';
+import type { HostedServer } from '../driver.ts';
 import type { KubernetesApi } from './api.ts';
 import { findPodAt, podName } from './pods.ts';
 
@@ -18,14 +18,14 @@ const LISTING_MS = 2_000;
  */
 export class PortForwards {
   readonly #api: KubernetesApi;
-  readonly #nodes: readonly NodeLocation[];
+  readonly #nodes: readonly HostedServer[];
   readonly #clock: Clock;
   readonly #servers = new Map<string, Promise<Server>>();
   readonly #sockets = new Set<Socket>();
   #listing: { readonly at: number; readonly pods: Promise<V1Pod[]> } | undefined;
   #isPermitted = false;
 
-  constructor(api: KubernetesApi, nodes: readonly NodeLocation[], clock: Clock) {
+  constructor(api: KubernetesApi, nodes: readonly HostedServer[], clock: Clock) {
     this.#api = api;
     this.#nodes = nodes;
     this.#clock = clock;

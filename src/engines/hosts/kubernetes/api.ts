@@ -1,4 +1,6 @@
-import { type Duplex, Writable } from 'node:stream';
+import { createReadStream } from 'node:fs';
+import { type Duplex, PassThrough, Writable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   ApiException,
   AppsV1Api,
@@ -11,15 +13,19 @@ import {
   type V1StatefulSet,
   type V1Status,
 } from '@kubernetes/client-node';
-import type { KubernetesTarget } from '../../../../../config/config.ts';
-import { DrError, ignorePortError, PortError, type PortFailure } from '../../../../../core/errors.ts';
-import { TimedOut, withTimeout } from '../../../../../repository/backends/progress.ts';
-import { COMMAND_TIMEOUT_MS, type Outcome } from '../runner.ts';
+import type { KubernetesTarget } from '../../../config/config.ts';
+import { DrError, ignorePortError, PortError, type PortFailure } from '../../../core/errors.ts';
+import { TimedOut, withTimeout } from '../../../repository/backends/progress.ts';
+import type { Streams } from '../driver.ts';
+import { COMMAND_TIMEOUT_MS, type Outcome } from '../program.ts';
 
 /** The part of a WebSocket that we use. The client's own type comes from a package without declarations. */
 export interface Channel {
   on(event: 'close' | 'error', listener: () => void): unknown;
   terminate(): void;
+  pause(): void;
+  resume(): void;
+  readonly bufferedAmount: number;
 }
 
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -114,19 +120,34 @@ export class KubernetesApi {
     return review.status?.allowed === true;
   }
 
-  async exec(pod: string, container: string, command: string[]): Promise<Outcome> {
+  /** Returns the last lines that a container logged. */
+  readLog(name: string, container: string): Promise<string> {
+    const request = { namespace: this.namespace, name, container, tailLines: 100 };
+    return call(`read the log of pod ${name}`, () => this.#core.readNamespacedPodLog(request));
+  }
+
+  async exec(pod: string, container: string, command: string[], streams: Streams = {}): Promise<Outcome> {
     const [stdout, stderr] = [new Collector(), new Collector()];
+    const [received, sent] = [new PassThrough(), new PassThrough()];
     let status: V1Status | undefined;
     const onStatus = (reported: V1Status) => {
       status = reported;
     };
     const target = [this.namespace, pod, container] as const;
+    const stdin = streams.inputFile === undefined ? null : sent;
     const channel: Channel = await call(`exec in pod ${pod}`, () =>
-      new Exec(this.#config).exec(...target, command, stdout, stderr, null, false, onStatus),
+      new Exec(this.#config).exec(...target, command, received, stderr, stdin, false, onStatus),
     );
     const timer = setTimeout(() => channel.terminate(), COMMAND_TIMEOUT_MS);
-    await new Promise<void>((resolve) => channel.on('close', resolve));
+    const closed = new Promise<void>((resolve) => channel.on('close', resolve));
+    const forwarded = forward(received, streams.output ?? stdout, channel, timer);
+    if (streams.inputFile !== undefined)
+      void send(streams.inputFile, sent, channel, timer).catch(() => channel.terminate());
+    await closed;
     clearTimeout(timer);
+    received.end();
+    sent.destroy();
+    await forwarded;
     return {
       code: exitCode(status),
       stdout: stdout.text(),
@@ -137,9 +158,36 @@ export class KubernetesApi {
   /** Connects a stream to a port of a pod. The kubelet writes to `errors` if nothing listens there. */
   forward(pod: string, port: number, stream: Duplex, errors: Writable): Promise<Channel> {
     return call(`port-forward to pod ${pod}`, async () => {
-      const forward = new PortForward(this.#config);
-      return (await forward.portForward(this.namespace, pod, [port], stream, errors, stream)) as Channel;
+      const forwarder = new PortForward(this.#config);
+      return (await forwarder.portForward(this.namespace, pod, [port], stream, errors, stream)) as Channel;
     });
+  }
+}
+
+/** The client ignores back pressure in both directions, so `forward` and `send` apply it themselves. */
+async function forward(
+  from: PassThrough,
+  to: Writable,
+  channel: Channel,
+  timer: NodeJS.Timeout,
+): Promise<void> {
+  for await (const chunk of from) {
+    timer.refresh();
+    channel.pause();
+    await new Promise((resolve) => to.write(chunk, resolve));
+    channel.resume();
+  }
+}
+
+const MOST_BUFFERED_BYTES = 4 * 1024 * 1024;
+
+/** It does not end the input, because older API servers take that for the end of the whole session. */
+async function send(file: string, to: PassThrough, channel: Channel, timer: NodeJS.Timeout): Promise<void> {
+  for await (const chunk of createReadStream(file)) {
+    while (!to.destroyed && channel.bufferedAmount > MOST_BUFFERED_BYTES) await sleep(10);
+    if (to.destroyed) return;
+    timer.refresh();
+    to.write(chunk);
   }
 }
 

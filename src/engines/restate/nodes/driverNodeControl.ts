@@ -1,15 +1,18 @@
-import { attempt, DrError, isPortError, PortError } from '../../../../core/errors.ts';
-import type { OfflineMarker } from '../../../../core/restate/evidence.ts';
-import type { Clock, Reporter } from '../../../../system/ports.ts';
-import { pollUntil } from '../../../../system/retry.ts';
-import type { NodeControl, NodeLocation } from '../../cluster.ts';
-import { readMarker } from '../../observe/marker.ts';
-import type { NodeWatch } from '../../observe/nodeWatch.ts';
-import { GRACE_SECONDS, type NodeDriver, type StopMode } from './nodeDriver.ts';
+import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import type { OfflineMarker } from '../../../core/restate/evidence.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import { GRACE_SECONDS, type HostDriver, type HostedServer, type StopMode } from '../../hosts/driver.ts';
+import { waitFor } from '../../hosts/wait.ts';
+import type { NodeControl, NodeLocation } from '../cluster.ts';
+import { readMarker } from '../observe/marker.ts';
+import type { NodeWatch } from '../observe/nodeWatch.ts';
+import { ownDirectory } from './dataLayout.ts';
+import { assertAnswers } from './processControl.ts';
 import * as scripts from './scripts.ts';
 
 interface DriverContext {
-  readonly driver: NodeDriver;
+  readonly driver: HostDriver;
   readonly clock: Clock;
   readonly reporter: Reporter;
   readonly watch: Pick<NodeWatch, 'answers'>;
@@ -23,11 +26,9 @@ interface DriverContext {
 
 const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
 /** A node may have to be scheduled and attach its volume before it starts. */
-const STARTING = { forMs: 10 * 60_000, everyMs: 250 };
-/** How long a node may take to answer before the driver is asked whether it still runs. */
-const STARTING_ROUND = { forMs: 5_000, everyMs: 100 };
+const STARTING = { forMs: 10 * 60_000, everyMs: 100 };
 
-type Located = NodeLocation & scripts.RemoteDirectory;
+type Located = HostedServer & scripts.RemoteDirectory;
 
 /** Stops, changes and starts nodes on other machines through a driver. */
 export class DriverNodeControl implements NodeControl {
@@ -41,7 +42,7 @@ export class DriverNodeControl implements NodeControl {
   constructor(locations: readonly NodeLocation[], context: DriverContext) {
     this.#context = context;
     this.through = context.driver.name;
-    this.locations = locations.map((node) => this.#locate(node));
+    this.locations = locations.map((node) => ({ ...node, dataDir: this.#locate(node).dataDir }));
   }
 
   stop(node: NodeLocation, how: StopMode): Promise<void> {
@@ -77,16 +78,20 @@ export class DriverNodeControl implements NodeControl {
   }
 
   start(node: NodeLocation): Promise<void> {
-    const { driver, clock, watch } = this.#context;
+    const { driver, watch } = this.#context;
     return this.#attempt(`start ${node.name}`, node, async (located) => {
       if ((await driver.state(located)) === 'stopped') await driver.start(located);
       this.#stopped.delete(node.name);
-      const hasStarted = await pollUntil(clock, STARTING, async () => {
-        if (await pollUntil(clock, STARTING_ROUND, () => watch.answers(node))) return true;
-        if ((await driver.state(located)) === 'running') return false;
-        throw failure(node, 'it exited after it was started; read its log');
+      const reason = await waitFor(this.#context, {
+        ...STARTING,
+        goal: `${node.name} to start`,
+        attempt: () => assertAnswers(watch, node),
+        diagnose: async () => ({
+          isDown: (await driver.state(located)) === 'stopped',
+          log: (await ignorePortError(async () => driver.diagnose?.(located)))?.log ?? '',
+        }),
       });
-      if (!hasStarted) throw failure(node, `it was started, but does not answer at ${node.address}`);
+      if (reason !== undefined) throw failure(node, reason);
     });
   }
 
@@ -146,7 +151,8 @@ export class DriverNodeControl implements NodeControl {
   }
 
   #locate(node: NodeLocation): Located {
-    return { ...node, dataDir: node.dataDir ?? this.#context.defaultDataDir(node.name) };
+    const dataDir = node.dataDir ?? this.#context.defaultDataDir(node.name);
+    return { ...node, dataDir, lastingDirs: [ownDirectory(dataDir, node.name)] };
   }
 
   async #attempt<T>(task: string, node: NodeLocation, act: (node: Located) => Promise<T>): Promise<T> {

@@ -1,17 +1,15 @@
 import type { V1Container, V1Pod, V1StatefulSet } from '@kubernetes/client-node';
-import type { KubernetesTarget } from '../../../../../config/config.ts';
-import { shellText } from '../../../../../core/commandLine.ts';
-import { ignorePortError, isPortError, PortError } from '../../../../../core/errors.ts';
-import type { Clock, Reporter } from '../../../../../system/ports.ts';
-import { pollUntil, retry } from '../../../../../system/retry.ts';
-import type { NodeLocation } from '../../../cluster.ts';
-import { ownDirectory } from '../../dataLayout.ts';
-import type { NodeDriver, NodeState, StopMode } from '../nodeDriver.ts';
-import { requireSuccess } from '../runner.ts';
+import type { KubernetesTarget } from '../../../config/config.ts';
+import { shellText } from '../../../core/commandLine.ts';
+import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { pollUntil, retry } from '../../../system/retry.ts';
+import type { Diagnosis, HostDriver, HostedServer, ServerState, StopMode, Streams } from '../driver.ts';
+import { requireSuccess } from '../program.ts';
 import type { KubernetesApi } from './api.ts';
 import * as pods from './pods.ts';
 
-interface KubernetesContext {
+export interface KubernetesContext {
   readonly api: KubernetesApi;
   readonly target: KubernetesTarget;
   readonly clock: Clock;
@@ -40,7 +38,7 @@ const PERMISSIONS = [
 ] as const;
 
 /** Controls the pods of a StatefulSet, without changing the StatefulSet. `HOLD` in pods.ts explains how. */
-export class KubernetesDriver implements NodeDriver {
+export class KubernetesDriver implements HostDriver {
   readonly name = 'Kubernetes';
   readonly #context: KubernetesContext;
   readonly #api: KubernetesApi;
@@ -51,16 +49,16 @@ export class KubernetesDriver implements NodeDriver {
     this.#api = context.api;
   }
 
-  async state(node: NodeLocation): Promise<NodeState> {
-    const name = pods.podName(node);
+  async state(server: HostedServer): Promise<ServerState> {
+    const name = pods.podName(server);
     const pod = await this.#api.pod(name);
     if (pod !== undefined) return pods.isStopped(pod) ? 'stopped' : 'running';
     return (await this.#isScaledAway(name)) ? 'stopped' : 'running';
   }
 
-  async stop(node: NodeLocation, how: StopMode): Promise<void> {
-    await this.check(node);
-    const name = pods.podName(node);
+  async stop(server: HostedServer, how: StopMode): Promise<void> {
+    await this.check(server);
+    const name = pods.podName(server);
     await this.#update(async () => {
       const pod = await this.#api.pod(name);
       if (pod === undefined && (await this.#isScaledAway(name))) return;
@@ -74,9 +72,9 @@ export class KubernetesDriver implements NodeDriver {
     });
   }
 
-  async start(node: NodeLocation): Promise<void> {
+  async start(server: HostedServer): Promise<void> {
     const { clock, reporter } = this.#context;
-    const name = pods.podName(node);
+    const name = pods.podName(server);
     await this.#removeHelpers(name);
     await this.#update(async () => {
       const pod = await this.#api.pod(name);
@@ -86,44 +84,47 @@ export class KubernetesDriver implements NodeDriver {
     });
     if (!(await this.#isScaledAway(name))) return;
     reporter.note(
-      `The StatefulSet of ${name} has too few replicas to run it. Raise \`spec.compute.replicas\` of ` +
-        'the RestateCluster, or `replicaCount` of the Helm release. The run continues when you have.',
+      `The StatefulSet of ${name} has too few replicas to run it. Raise its replicas (for Restate, ` +
+        '`spec.compute.replicas` of the RestateCluster, or `replicaCount` of the Helm release). ' +
+        'The run continues when you have.',
     );
     if (!(await pollUntil(clock, SCALING, async () => !(await this.#isScaledAway(name)))))
       throw problem(name, 'its StatefulSet was not scaled up within an hour');
   }
 
-  async runScript(node: NodeLocation, script: string): Promise<string> {
-    const name = pods.podName(node);
-    const { pod, container } = await this.#describe(name);
-    const run = async (target: string) =>
-      requireSuccess(
-        `sh in pod ${target}`,
-        await this.#api.exec(target, container.name, ['sh', '-c', script]),
-      );
-    if (pods.isRunning(pod, container)) return await run(name);
-    const helper = await this.#api.createPod(pods.helperPod(pod, container));
-    try {
-      return await run(await this.#awaitRunning(helper, container));
-    } finally {
-      // If this fails, `start` removes the helper.
-      await ignorePortError(() => this.#api.deletePod(helper));
-    }
+  async runScript(server: HostedServer, script: string): Promise<string> {
+    const name = pods.podName(server);
+    const { pod, container } = await this.findPod(name);
+    if (!pods.isRunning(pod, container))
+      return await this.runInHelper(pods.helperPod(pod, container), script);
+    return requireSuccess(
+      `sh in pod ${name}`,
+      await this.#api.exec(name, container.name, ['sh', '-c', script]),
+    );
   }
 
-  async check(node: NodeLocation): Promise<void> {
+  /** A StatefulSet never gives up on a pod, so the server is never permanently down. */
+  async diagnose(server: HostedServer): Promise<Diagnosis> {
+    const name = pods.podName(server);
+    const { pod, container } = await this.findPod(name);
+    const log = await ignorePortError(() => this.#api.readLog(name, container.name));
+    return { isDown: false, log: log ?? (pods.isRunning(pod, container) ? '' : pods.describeWaiting(pod)) };
+  }
+
+  async check(server: HostedServer): Promise<void> {
     this.#permitted ??= this.#assertPermitted();
     await this.#permitted;
-    const name = pods.podName(node);
-    await this.#statefulSet(name);
-    const { pod, container } = await this.#describe(name);
-    const directory = ownDirectory(node.dataDir ?? '', node.name);
-    if (!pods.listPersistentMounts(pod, container).some((mount) => pods.isWithin(directory, mount)))
-      throw problem(name, `${directory} is not on a persistent volume, so stopping the pod would delete it`);
+    const name = pods.podName(server);
+    await this.findStatefulSet(name);
+    const { pod, container } = await this.findPod(name);
+    const mounts = pods.listPersistentMounts(pod, container);
+    const lost = server.lastingDirs?.find((path) => !mounts.some((mount) => pods.isWithin(path, mount)));
+    if (lost !== undefined)
+      throw problem(name, `${lost} is not on a persistent volume, so stopping the pod would delete it`);
   }
 
-  explainStart(node: NodeLocation): string {
-    const command = [...pods.kubectl(this.#context.target), 'patch', 'pod', pods.podName(node)];
+  explainStart(server: HostedServer): string {
+    const command = [...pods.kubectl(this.#context.target), 'patch', 'pod', pods.podName(server)];
     return (
       'Its pod stays Terminating until a run starts it, or until you run: ' +
       `${shellText([...command, '-p', pods.RELEASE_PATCH])}`
@@ -140,15 +141,32 @@ export class KubernetesDriver implements NodeDriver {
       });
   }
 
-  async #describe(name: string): Promise<{ pod: V1Pod; container: V1Container }> {
-    const pod = (await this.#api.pod(name)) ?? pods.podFromTemplate(await this.#statefulSet(name), name);
+  protected async runInHelper(template: V1Pod, script: string, streams: Streams = {}): Promise<string> {
+    const container = this.chooseContainer(template);
+    const helper = await this.#api.createPod(template);
+    try {
+      const name = await this.#awaitRunning(helper, container);
+      const outcome = await this.#api.exec(name, container.name, ['sh', '-c', script], streams);
+      return requireSuccess(`sh in pod ${name}`, outcome);
+    } finally {
+      // If this fails, `start` removes the helper.
+      await ignorePortError(() => this.#api.deletePod(helper));
+    }
+  }
+
+  protected async findPod(name: string): Promise<{ pod: V1Pod; container: V1Container }> {
+    const pod = (await this.#api.pod(name)) ?? pods.podFromTemplate(await this.findStatefulSet(name), name);
+    return { pod, container: this.chooseContainer(pod) };
+  }
+
+  protected chooseContainer(pod: V1Pod): V1Container {
     const container = pods.findRestateContainer(pod) ?? pod.spec?.containers[0];
-    if (container === undefined) throw problem(name, 'it has no container');
-    return { pod, container };
+    if (container === undefined) throw problem(pod.metadata?.name ?? '', 'it has no container');
+    return container;
   }
 
   /** A pod without a StatefulSet is refused, because nothing would create it again. */
-  async #statefulSet(pod: string): Promise<V1StatefulSet> {
+  protected async findStatefulSet(pod: string): Promise<V1StatefulSet> {
     const found = pods.findStatefulSet(await this.#api.statefulSets(), pod);
     if (found !== undefined) return found;
     const message = `no StatefulSet in namespace ${this.#api.namespace} has such a pod`;
@@ -156,7 +174,7 @@ export class KubernetesDriver implements NodeDriver {
   }
 
   async #isScaledAway(pod: string): Promise<boolean> {
-    return !pods.listPodNames(await this.#statefulSet(pod)).includes(pod);
+    return !pods.listPodNames(await this.findStatefulSet(pod)).includes(pod);
   }
 
   async #awaitRunning({ metadata }: V1Pod, container: V1Container): Promise<string> {

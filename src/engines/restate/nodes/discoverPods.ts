@@ -1,16 +1,16 @@
 import { posix } from 'node:path';
 import type { V1Container, V1Pod, V1StatefulSet } from '@kubernetes/client-node';
-import type { KubernetesTarget } from '../../../../../config/config.ts';
-import { hostName, normalAddress } from '../../../../../config/restateAddresses.ts';
-import { DrError, isPortError } from '../../../../../core/errors.ts';
-import type { Clock, Reporter } from '../../../../../system/ports.ts';
-import type { AddressResolver } from '../../../client/dialer.ts';
-import type { NodeLocation } from '../../../cluster.ts';
-import { requireSuccess } from '../runner.ts';
-import { readRemoteMarker } from '../scripts.ts';
-import { KubernetesApi } from './api.ts';
-import * as pods from './pods.ts';
-import { PortForwards } from './portForward.ts';
+import type { KubernetesTarget } from '../../../config/config.ts';
+import { hostName, normalAddress } from '../../../config/restateAddresses.ts';
+import { DrError, isPortError } from '../../../core/errors.ts';
+import type { Clock, Reporter } from '../../../system/ports.ts';
+import { KubernetesApi } from '../../hosts/kubernetes/api.ts';
+import * as pods from '../../hosts/kubernetes/pods.ts';
+import { PortForwards } from '../../hosts/kubernetes/portForward.ts';
+import { requireSuccess } from '../../hosts/program.ts';
+import type { AddressResolver } from '../client/dialer.ts';
+import type { NodeLocation } from '../cluster.ts';
+import { readRemoteMarker } from './scripts.ts';
 
 export interface DiscoveryRequest extends KubernetesTarget {
   /** Limits the search to one StatefulSet. */

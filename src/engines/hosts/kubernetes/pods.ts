@@ -1,8 +1,8 @@
 import { posix } from 'node:path';
 import type { V1Container, V1Pod, V1StatefulSet, V1VolumeMount } from '@kubernetes/client-node';
-import type { KubernetesTarget } from '../../../../../config/config.ts';
-import { omitUndefined } from '../../../../../core/compare.ts';
-import type { NodeLocation } from '../../../cluster.ts';
+import type { KubernetesTarget } from '../../../config/config.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { HostedServer } from '../driver.ts';
 
 /** Pure functions of Kubernetes objects. This module does not load the client. */
 
@@ -24,7 +24,7 @@ export const RELEASE_PATCH: string = JSON.stringify({
   metadata: { '$deleteFromPrimitiveList/finalizers': [HOLD] },
 });
 
-export function podName({ name, pod = name }: NodeLocation): string {
+export function podName({ name, pod = name }: HostedServer): string {
   return pod;
 }
 
@@ -98,10 +98,13 @@ export function podFromTemplate({ metadata: set, spec }: V1StatefulSet, name: st
  * A pod that mounts the volumes of a node's pod, and does nothing. It has the node's image, user and
  * placement, but not its labels, so that no Service or StatefulSet selects it.
  */
-export function helperPod(pod: V1Pod, container: V1Container): V1Pod {
+export function helperPod(pod: V1Pod, container: V1Container, { hasConfigMaps = false } = {}): V1Pod {
   const name = pod.metadata?.name ?? '';
   const spec = pod.spec ?? { containers: [] };
-  const volumeMounts = listPersistentMounts(pod, container);
+  const configMaps = (container.volumeMounts ?? []).filter((mount) =>
+    spec.volumes?.some(({ name, configMap }) => name === mount.name && configMap !== undefined),
+  );
+  const volumeMounts = [...listPersistentMounts(pod, container), ...(hasConfigMaps ? configMaps : [])];
   const volumes = (spec.volumes ?? []).filter((volume) =>
     volumeMounts.some(({ name }) => name === volume.name),
   );
@@ -196,20 +199,21 @@ export function findPodAt(pods: readonly V1Pod[], host: string): V1Pod | undefin
 }
 
 /** The value of a container's variable, if it follows from the pod's own fields and its other variables. */
-export function readVariable(
-  { metadata }: V1Pod,
-  container: V1Container,
-  wanted: string,
-): string | undefined {
+export function readVariable(pod: V1Pod, container: V1Container, wanted: string): string | undefined {
+  const value = readVariables(pod, container)[wanted];
+  return value?.includes('$(') ? undefined : value;
+}
+
+/** A variable that comes from elsewhere, such as a Secret, has the value `$(NAME)`. */
+export function readVariables({ metadata }: V1Pod, container: V1Container): Record<string, string> {
   const fields: Readonly<Record<string, string | undefined>> = {
     'metadata.name': metadata?.name,
     'metadata.namespace': metadata?.namespace,
   };
-  const values = new Map<string, string | undefined>();
+  const values: Record<string, string> = {};
   for (const { name, value, valueFrom } of container.env ?? []) {
-    const expanded = value?.replace(/\$\((\w+)\)/g, (reference, other) => values.get(other) ?? reference);
-    values.set(name, expanded ?? fields[valueFrom?.fieldRef?.fieldPath ?? '']);
+    const expanded = value?.replace(/\$\((\w+)\)/g, (reference, other) => values[other] ?? reference);
+    values[name] = expanded ?? fields[valueFrom?.fieldRef?.fieldPath ?? ''] ?? `$(${name})`;
   }
-  const value = values.get(wanted);
-  return value?.includes('$(') ? undefined : value;
+  return values;
 }

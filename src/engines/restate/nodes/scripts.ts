@@ -1,12 +1,18 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
-import { shellText } from '../../../../core/commandLine.ts';
-import { PortError, refusal } from '../../../../core/errors.ts';
-import type { OfflineMarker } from '../../../../core/restate/evidence.ts';
-import { readMarker } from '../../observe/marker.ts';
-import { CLUSTER_MARK, LOG_STORE, ownDirectory, PARTITION_STORE_PATTERNS } from '../dataLayout.ts';
-import { METADATA_DIRECTORY } from '../local.ts';
+import { shellText } from '../../../core/commandLine.ts';
+import { PortError, refusal } from '../../../core/errors.ts';
+import type { OfflineMarker } from '../../../core/restate/evidence.ts';
+import { readMarker } from '../observe/marker.ts';
+import {
+  CLUSTER_MARK,
+  LOG_STORE,
+  ownDirectory,
+  PARTITION_STORE_PATTERNS,
+  SET_WAL_ASIDE,
+} from './dataLayout.ts';
+import { METADATA_DIRECTORY } from './local.ts';
 
 /**
  * The POSIX shell scripts that read and change a node's directory on another machine. Names and paths enter
@@ -78,6 +84,7 @@ flush`;
 export async function setDataAside(run: RunScript, node: RemoteDirectory, runId: string): Promise<void> {
   const body = `if is_node "$given" || [ -e "$own" ]; then
   enter
+  ${SET_WAL_ASIDE}
   for d in * .[!.]*; do
     case "$d" in *.old | lost+found) continue ;; esac
     [ -e "$d" ] || [ -L "$d" ] || continue

@@ -1,0 +1,38 @@
+import type { MemberProcessControl, ProcessControl, SshConfig } from './config.ts';
+import type { EtcdConfigInput } from './schema/metaStore.ts';
+import type { RestateConfigInput } from './schema/restate.ts';
+
+/** Applies the defaults of `processControl`, and makes its paths on this machine absolute. */
+
+type Resolve = (path: string) => string;
+
+export function resolveNodeControl(
+  { processControl: control = { kind: 'systemd' }, cluster }: RestateConfigInput,
+  resolve: Resolve,
+): ProcessControl {
+  if (control.kind === 'docker') return withSsh(control, resolve);
+  const complete = control.kind === 'kubernetes' ? { namespace: cluster.name, ...control } : control;
+  return resolveMemberControl(complete, 'restate-server', resolve);
+}
+
+export function resolveMemberControl(
+  control: NonNullable<EtcdConfigInput['processControl']>,
+  defaultUnit: string,
+  resolve: Resolve,
+): MemberProcessControl {
+  if (control.kind === 'hooks') return { ...control, directory: resolve('.') };
+  if (control.kind === 'systemd') return { unit: defaultUnit, ...withSsh(control, resolve) };
+  const { kubeconfig } = control;
+  return kubeconfig === undefined ? control : { ...control, kubeconfig: resolve(kubeconfig) };
+}
+
+function withSsh<Control extends { readonly ssh?: SshConfig }>(control: Control, resolve: Resolve): Control {
+  if (control.ssh === undefined) return control;
+  const { identityFile, configFile } = control.ssh;
+  const ssh = {
+    ...control.ssh,
+    ...(identityFile !== undefined && { identityFile: resolve(identityFile) }),
+    ...(configFile !== undefined && { configFile: resolve(configFile) }),
+  };
+  return { ...control, ssh };
+}

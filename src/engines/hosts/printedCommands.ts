@@ -1,0 +1,115 @@
+import type { HooksControl, KubernetesControl, ProcessControl, SystemdControl } from '../../config/config.ts';
+import { shellText } from '../../core/commandLine.ts';
+import { GRACE_SECONDS, type HostedServer } from './driver.ts';
+import { HELPER_SECONDS, HOLD_PATCH, kubectl, podName, RELEASE_PATCH } from './kubernetes/pods.ts';
+import { serverHost } from './runner.ts';
+import { systemctl } from './systemd.ts';
+
+/**
+ * The shell commands, ready to paste, that an operator uses to stop a server, change its directory and start it
+ * again.
+ */
+export interface HostCommands {
+  readonly where: string;
+  /** Stops the server so that it stays stopped until `start`. */
+  readonly stop: readonly string[];
+  readonly start: readonly string[];
+  /** Wraps a shell script so that it runs with access to the stopped server's directory. */
+  offline(script: string, inputFile?: string): readonly string[];
+  /** Shows the server's last errors. */
+  readonly log?: string;
+}
+
+export function commandsFor(control: ProcessControl, server: HostedServer): HostCommands {
+  switch (control.kind) {
+    case 'systemd':
+      return withSystemd(control, server);
+    case 'docker':
+      return withDocker(server);
+    case 'kubernetes':
+      return withKubernetes(control, server);
+    case 'hooks':
+      return withHooks(control, server);
+  }
+}
+
+function withSystemd(control: SystemdControl, server: HostedServer): HostCommands {
+  return {
+    where: `On the host of ${server.name}`,
+    stop: [shellText(systemctl(control, server, 'stop'))],
+    start: [shellText(systemctl(control, server, 'start'))],
+    offline: (script) => [script],
+    log: shellText([
+      'journalctl',
+      ...(control.userUnit ? ['--user'] : []),
+      '-n',
+      '20',
+      '-u',
+      server.unit ?? control.unit,
+    ]),
+  };
+}
+
+function withDocker({ name, container = name }: HostedServer): HostCommands {
+  const quoted = shellText([container]);
+  const inspect = (field: string) => `"$(docker inspect --format '{{${field}}}' ${quoted})"`;
+  const refusal = "echo 'Not stopped: a container that was started with --rm would be deleted.'";
+  return {
+    where: `On the host of ${name}`,
+    stop: [
+      `if [ ${inspect('.HostConfig.AutoRemove')} = true ]; then ${refusal}; ` +
+        `else docker stop -t ${GRACE_SECONDS} ${quoted}; fi`,
+    ],
+    start: [`docker start ${quoted}`],
+    log: `docker logs --tail 20 ${quoted}`,
+    // Use the server's own image, because another image might have to be pulled first.
+    offline: (script) => [
+      `docker run --rm --volumes-from ${quoted} --user ${inspect('.Config.User')} --entrypoint ` +
+        `sh ${inspect('.Image')} ${shellText(['-c', script])}`,
+    ],
+  };
+}
+
+/** The same method as the Kubernetes driver's. It works for Restate's operator and for its Helm chart. */
+function withKubernetes(control: KubernetesControl, server: HostedServer): HostCommands {
+  const pod = podName(server);
+  const helper = `${pod}-volume`;
+  const command = (...words: string[]) => shellText([...kubectl(control), ...words]);
+  const container = `"$(${command('get', 'pod', pod, '-o', 'jsonpath={.spec.containers[0].name}')})"`;
+  const phase = `"$(${command('get', 'pod', pod, '-o', 'jsonpath={.status.phase}')})"`;
+  const image = control.helperImage === undefined ? [] : [`--image=${control.helperImage}`];
+  return {
+    where: `For pod ${pod}`,
+    stop: [
+      '# the finalizer keeps the StatefulSet from replacing the pod',
+      `${command('patch', 'pod', pod, '-p', HOLD_PATCH)} && ${command('delete', 'pod', pod, '--wait=false')}`,
+      `while [ ${phase} = Running ]; do sleep 1; done`,
+    ],
+    start: [command('patch', 'pod', pod, '-p', RELEASE_PATCH)],
+    // The copy has the pod's image, volumes, tolerations and pull secrets, but not its labels or probes.
+    offline: (script, inputFile) => [
+      `${command('debug', pod, `--copy-to=${helper}`, '--profile=baseline', ...image)} -c ` +
+        `${container} -- sleep ${HELPER_SECONDS}`,
+      command('wait', '--for=condition=Ready', '--timeout=5m', `pod/${helper}`),
+      inputFile === undefined
+        ? command('exec', helper, '--', 'sh', '-c', script)
+        : `${command('exec', '-i', helper, '--', 'sh', '-c', script)} < ${shellText([inputFile])}`,
+      command('delete', 'pod', helper, '--now'),
+    ],
+    log: command('logs', '--tail=20', pod),
+  };
+}
+
+/**
+ * The hooks run by themselves. These commands are printed only if the status hook cannot reach a server's host.
+ */
+function withHooks(control: HooksControl, server: HostedServer): HostCommands {
+  const hook = (words: readonly string[]) =>
+    shellText(['env', `VLOG_DR_NODE=${server.name}`, `VLOG_DR_NODE_HOST=${serverHost(server)}`, ...words]);
+  return {
+    where: `In ${control.directory}, for ${server.name}`,
+    stop: [hook(control.stop)],
+    start: [hook(control.start)],
+    offline: (script) => [`${shellText(['printf', '%s\\n', script])} | ${hook(control.shell)}`],
+  };
+}

@@ -1,0 +1,96 @@
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import type { Readable } from 'node:stream';
+import { PortError } from '../../core/errors.ts';
+
+export interface Outcome {
+  readonly code: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface ProgramOptions {
+  readonly input?: string;
+  readonly env?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+}
+
+/** Longer than any graceful shutdown. It only keeps a hung command from blocking a recovery forever. */
+export const COMMAND_TIMEOUT_MS = 10 * 60_000;
+/** Shell start-up files may print text, so a command's own output follows this line. */
+export const OUTPUT_BEGINS = 'vlog-dr output begins';
+/** How long to wait for more output from a program that has exited. */
+const DRAIN_MS = 2_000;
+
+/** Runs a program on this machine, without a shell. */
+export async function runProgram(
+  [program = '', ...args]: readonly string[],
+  { input = '', env, cwd }: ProgramOptions = {},
+): Promise<Outcome> {
+  const child = spawn(program, args, { env: { ...process.env, ...env }, cwd });
+  const timer = setTimeout(() => child.kill('SIGKILL'), COMMAND_TIMEOUT_MS);
+  // The program may exit without reading its input. Its exit code reports the failure.
+  child.stdin.on('error', () => {}).end(input);
+  const stdout = collect(child.stdout);
+  try {
+    return { ...(await watchProgram(child, program)), stdout: stdout() };
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Waits until a program has exited and its output has been read. The caller must read its `stdout`. */
+export async function watchProgram(
+  child: ChildProcessWithoutNullStreams,
+  program: string,
+): Promise<Omit<Outcome, 'stdout'>> {
+  const stderr = collect(child.stderr);
+  try {
+    const code = await new Promise<number | null>((resolve, reject) => {
+      child.once('exit', resolve).once('error', reject);
+    });
+    await Promise.all([drain(child.stdout), drain(child.stderr)]);
+    return { code, stderr: stderr() };
+  } catch (cause) {
+    const message = `cannot run the program (${(cause as NodeJS.ErrnoException).code})`;
+    throw new PortError('notFound', { subject: program, message, cause });
+  }
+}
+
+function collect(pipe: Readable): () => string {
+  const chunks: Buffer[] = [];
+  pipe.on('data', (chunk) => chunks.push(chunk));
+  return () => Buffer.concat(chunks).toString();
+}
+
+/**
+ * The pipe may never close, because a hook can leave a server running that has inherited it, and so can ssh's
+ * `ControlPersist`.
+ */
+async function drain(pipe: Readable): Promise<void> {
+  if (pipe.closed) return;
+  // A pipe is paused while a slow reader has not taken the program's last output yet.
+  const timer = setTimeout(() => (pipe.isPaused() ? timer.refresh() : pipe.destroy()), DRAIN_MS);
+  pipe.on('resume', () => timer.refresh());
+  await new Promise((resolve) => pipe.once('close', resolve));
+  clearTimeout(timer);
+}
+
+/** Returns the output of a command that succeeded, and throws otherwise. */
+export function requireSuccess(subject: string, { code, stdout, stderr }: Outcome): string {
+  if (code === 0) return stdout;
+  const status = code === null ? 'was killed or timed out' : `exited with ${code}`;
+  const message = [status, lastLines(stderr)].filter(Boolean).join(': ');
+  throw new PortError('outcomeUnknown', { subject, message, isTransient: false });
+}
+
+export function lastLines(output: string): string {
+  return output.trim().split(/\r?\n/).slice(-3).join(' ').slice(-500);
+}
+
+/**
+ * Prepares a script for a shell that reads it from standard input. The shell runs nothing until it has read
+ * the closing brace, so a broken connection cannot run half of a command.
+ */
+export function asInput(script: string): string {
+  return `{\n${script}\n} </dev/null\n`;
+}

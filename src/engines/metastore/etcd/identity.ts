@@ -1,0 +1,55 @@
+import { createHash } from 'node:crypto';
+import { crc32c } from '@node-rs/crc32';
+
+/** The two facts of etcd's formats that a recovery depends on. Neither has changed since etcd 3.0. */
+
+/**
+ * Returns the id, in decimal, of the cluster that `snapshot restore` creates for these members. It is a hash
+ * of the members' ids, and each of those is a hash of a peer URL and the token.
+ */
+export function computeClusterId(peerUrls: readonly string[], token: string): string {
+  const hash = (bytes: string | Buffer) => createHash('sha1').update(bytes).digest().subarray(0, 8);
+  const memberIds = peerUrls.map((url) => hash(url + token)).sort(Buffer.compare);
+  return hash(Buffer.concat(memberIds)).readBigUInt64BE().toString();
+}
+
+export const FIRST_WAL_FILE = '0000000000000000-0000000000000000.wal';
+
+const RECORD = { metadata: 1n, checksum: 4n, snapshot: 5n } as const;
+
+/**
+ * Returns the write-ahead log of a member that has joined a cluster and received nothing yet. It holds only
+ * the two ids.
+ *
+ * etcd writes the same records itself if it is started with `--initial-cluster-state existing`. A member that
+ * finds a log ignores all its `--initial-*` settings, so with this file it joins whatever its service says.
+ */
+export function encodeJoiningLog(memberId: string, clusterId: string): Buffer {
+  const metadata = Buffer.concat([field(1, BigInt(memberId)), field(2, BigInt(clusterId))]);
+  const emptySnapshot = Buffer.concat([field(1, 0n), field(2, 0n)]);
+  return Buffer.concat([
+    frame(RECORD.checksum, 0),
+    frame(RECORD.metadata, crc32c(metadata), metadata),
+    // The checksum covers the data of all records so far.
+    frame(RECORD.snapshot, crc32c(Buffer.concat([metadata, emptySnapshot])), emptySnapshot),
+  ]);
+}
+
+/** A record is padded to eight bytes. It follows its length, whose highest byte gives the padding. */
+function frame(type: bigint, checksum: number, data?: Buffer): Buffer {
+  const payload = data === undefined ? [] : [Buffer.of((3 << 3) | 2, data.length), data];
+  const record = Buffer.concat([field(1, type), field(2, BigInt(checksum)), ...payload]);
+  const padding = -record.length & 7;
+  const length = Buffer.alloc(8);
+  length.writeUInt32LE(record.length);
+  if (padding > 0) length[7] = 0x80 | padding;
+  return Buffer.concat([length, record, Buffer.alloc(padding)]);
+}
+
+/** Encodes an integer field of a Protocol Buffers message. */
+function field(number: number, value: bigint): Buffer {
+  const bytes = [number << 3];
+  let rest = value;
+  for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
+  return Buffer.from([...bytes, Number(rest)]);
+}

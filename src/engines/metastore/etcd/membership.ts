@@ -1,0 +1,142 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { MemberConfig } from '../../../config/members.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { PortError } from '../../../core/errors.ts';
+import type { ListedMember } from '../../../log/metastore/etcd/gateway.ts';
+import { makeDirectory } from '../../../system/durableFile.ts';
+import { replaceFileAt } from '../../../system/files.ts';
+import { type Wait, waitFor } from '../../hosts/wait.ts';
+import type { Joined, StartedMember } from '../admin.ts';
+import type { Run } from '../workDir.ts';
+import type { EtcdCalls } from './cluster.ts';
+import type { EtcdAdminOptions, MemberControl, SavedCluster } from './options.ts';
+
+const ASK_AGAIN_MS = 100;
+/** After each change, etcd refuses the next one ("unhealthy cluster") until all members have reconnected. */
+const CHANGING = { forMs: 60_000 };
+
+/** Starts the members of a new etcd cluster, and adds members to a serving one. */
+export class Membership {
+  readonly #context: Pick<EtcdAdminOptions, 'clock' | 'reporter'>;
+  readonly #calls: EtcdCalls;
+  readonly #control: MemberControl;
+
+  constructor(
+    context: Pick<EtcdAdminOptions, 'clock' | 'reporter'>,
+    calls: EtcdCalls,
+    control: MemberControl,
+  ) {
+    this.#context = context;
+    this.#calls = calls;
+    this.#control = control;
+  }
+
+  /** Starts all founders at once, because none of them serves until a majority runs. */
+  async found(saved: SavedCluster, run: Run, clusterId: string): Promise<StartedMember[]> {
+    const start = async (member: MemberConfig): Promise<StartedMember> => {
+      if (await this.#serves(member, clusterId)) return { name: member.name };
+      const movedTo = await this.#control.startRestored(member, run, saved);
+      return { name: member.name, ...omitUndefined({ movedTo }) };
+    };
+    // A failure on one host must not leave the others in the middle of their steps.
+    const starts = saved.founders.map(start);
+    await Promise.allSettled(starts);
+    const started = await Promise.all(starts);
+    const failed = new AbortController();
+    const waits = saved.founders.map((member) => this.#untilServing(member, clusterId, failed.signal));
+    await Promise.all(waits).finally(() => failed.abort());
+    return started;
+  }
+
+  async add(member: MemberConfig, run: Run, { clusterId, through: serving }: Joined): Promise<StartedMember> {
+    const { name } = member;
+    const status = await this.#calls.observe(member);
+    // An earlier attempt may have added the member. The operator must not be asked again to start it empty.
+    if (status.state === 'serves' && status.clusterId === clusterId) return { name };
+    const [through] = serving;
+    if (through === undefined) throw new Error('no running member is available to add a new member');
+    // A learner that must check a password does not report its cluster id.
+    const answers = status.state !== 'silent' && (status.clusterId ?? clusterId) === clusterId;
+    const listed = await this.#find(through, member);
+    let movedTo: string | undefined;
+    if (listed === undefined || !answers) {
+      // A member is cleared before it is added, so a listed member's data already belongs to the new cluster.
+      const cleared = listed === undefined ? await this.#control.clear?.(member, run) : undefined;
+      const memberId = await this.#enrol(through, member, run);
+      const joining = { clusterId, memberId, members: [...serving, member] };
+      movedTo = (await this.#control.startJoining(member, run, joining)) ?? cleared;
+    }
+    const patience = this.#control.patience(member);
+    await this.#until(`${name} to start`, patience, () => this.#assertJoined(member, clusterId));
+    // etcd refuses the promotion until the learner has caught up with the leader.
+    await this.#until(`${name} to catch up`, patience, async () => {
+      const now = await this.#find(through, member);
+      if (now?.isLearner === true) await this.#calls.promote(through, now.ID);
+    });
+    await this.#untilServing(member, clusterId);
+    return { name, ...omitUndefined({ movedTo }) };
+  }
+
+  /**
+   * Adds the member as a learner, unless this run has already done so, and returns its id.
+   *
+   * On another host, a member that an earlier run has listed is about to lose whatever data it has. The leader
+   * remembers what a member has stored, so the member is removed first and gets a new id.
+   */
+  async #enrol(through: MemberConfig, member: MemberConfig, run: Run): Promise<string> {
+    const record = join(run.dir, `${member.name}.added`);
+    const earlier = await this.#find(through, member);
+    const ownId = await readFile(record, 'utf8').catch(() => undefined);
+    if (earlier !== undefined && (earlier.ID === ownId || this.#control.clear !== undefined))
+      return earlier.ID;
+    let memberId = '';
+    await this.#until(`etcd to accept ${member.name} as a learner`, CHANGING, async () => {
+      const listed = await this.#find(through, member);
+      if (listed !== undefined && listed.ID === earlier?.ID) await this.#calls.remove(through, listed.ID);
+      if (listed === undefined || listed.ID === earlier?.ID)
+        await this.#calls.addLearner(through, member.peerUrl);
+      memberId = (await this.#find(through, member))?.ID ?? '';
+      if (memberId === '') throw new Error('it is not listed yet');
+    });
+    await makeDirectory(run.dir);
+    await replaceFileAt(record, memberId);
+    return memberId;
+  }
+
+  async #find(through: MemberConfig, { peerUrl }: MemberConfig): Promise<ListedMember | undefined> {
+    return (await this.#calls.list(through)).find(({ peerURLs }) => peerURLs.includes(peerUrl));
+  }
+
+  async #serves(member: MemberConfig, clusterId: string): Promise<boolean> {
+    const observed = await this.#calls.observe(member);
+    return observed.state === 'serves' && observed.clusterId === clusterId;
+  }
+
+  /** Detects an old member that still runs at the address, or has returned to it. */
+  async #assertJoined(member: MemberConfig, expected: string): Promise<void> {
+    const { clusterId } = await this.#calls.status(member);
+    if (clusterId === expected) return;
+    throw new Error(
+      `the member at this address belongs to another cluster (${clusterId}, expected ${expected})`,
+    );
+  }
+
+  #untilServing(member: MemberConfig, clusterId: string, signal?: AbortSignal): Promise<void> {
+    const patience = { ...this.#control.patience(member), ...omitUndefined({ signal }) };
+    return this.#until(`${member.name} to serve at ${member.clientUrl}`, patience, async () => {
+      await this.#assertJoined(member, clusterId);
+      await this.#calls.countAll(member);
+    });
+  }
+
+  async #until(
+    goal: string,
+    patience: Omit<Wait, 'goal' | 'everyMs' | 'attempt'>,
+    attempt: () => Promise<void>,
+  ): Promise<void> {
+    const reason = await waitFor(this.#context, { ...patience, goal, everyMs: ASK_AGAIN_MS, attempt });
+    if (reason !== undefined)
+      throw new PortError('unavailable', { subject: `Waiting for ${goal}`, message: reason });
+  }
+}

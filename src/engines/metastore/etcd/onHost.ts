@@ -1,0 +1,178 @@
+import { posix } from 'node:path';
+import { parse } from 'yaml';
+import type { EtcdMemberConfig } from '../../../config/config.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { Invocation, Service } from '../../hosts/driver.ts';
+import { obstacle } from '../hosts/inspect.ts';
+import { assignDirectories } from '../hosts/installScript.ts';
+import type { DataFile, MemberLayout, MemberProduct } from '../hosts/product.ts';
+
+type ReadFile = (path: string) => Promise<string | undefined>;
+
+/** The default of the Debian package. */
+const USUAL_DATA_DIR = '/var/lib/etcd/default';
+const WAL_FILE = /^[\da-f]{16}-[\da-f]{16}\.wal$/;
+const SNAP_FILE = /^[\da-f]{16}(-[\da-f]{16}\.snap|\.snap\.db)$/;
+
+/** How etcd is set up on a host. */
+export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
+  account: 'etcd',
+  stateDir: 'member',
+  filePatterns: `"$data"/member/snap/* "\${logs:-$data/member/wal}"/*.wal`,
+  logPattern: '"$logs"/*.wal',
+  toolChecks: [
+    '{ command -v etcdutl || command -v etcdctl; } >/dev/null || fail "neither etcdutl nor etcdctl is installed"',
+  ],
+  locate: ({ name, clientUrl, dataDir, host, unit, pod }) => ({
+    name,
+    address: clientUrl,
+    ...omitUndefined({ dataDir, host, unit, pod }),
+  }),
+  assumeLayout,
+  findDirectories: (member) => assignDirectories(assumeLayout(member)),
+  readLayout,
+  chooseFiles,
+};
+
+function assumeLayout({ dataDir = USUAL_DATA_DIR, walDir }: EtcdMemberConfig): MemberLayout {
+  return walDir === undefined ? { dataDir, isLogDirUnknown: true } : toLayout(dataDir, walDir);
+}
+
+function toLayout(dataDir: string, walDir: string | undefined): MemberLayout {
+  const isSeparate = walDir !== undefined && posix.join(walDir, '.') !== posix.join(dataDir, 'member/wal');
+  return isSeparate ? { dataDir, logDir: walDir } : { dataDir };
+}
+
+/**
+ * The next start decides where the new data must go. If that is a script of the user's, only the running
+ * process shows the settings, and if none runs, vlog-dr's configuration must state them.
+ */
+async function readLayout(
+  member: EtcdMemberConfig,
+  service: Service,
+  readFile: ReadFile,
+): Promise<MemberLayout> {
+  const [next, running] = [service.configured, service.running].map((all) => all.find(runsEtcd));
+  const files = new Map<string, Promise<string | undefined>>();
+  const readOnce: ReadFile = (path) =>
+    files.get(path) ?? (files.set(path, readFile(path)).get(path) as Promise<string>);
+  const layouts: MemberLayout[] = [];
+  for (const invocation of [next, running]) {
+    if (invocation === undefined) continue;
+    const settings = await readSettings(member, invocation, readOnce);
+    if (invocation === (next ?? running)) assertFits(member, settings);
+    const layout = findLayout(member, invocation, settings);
+    if (layout !== undefined) layouts.push(layout);
+  }
+  const [layout, current = layout] = layouts;
+  if (layout === undefined) {
+    if (member.dataDir !== undefined) return assumeLayout(member);
+    throw obstacle(member, `${service.label} does not show the data directory; set the member's \`dataDir\``);
+  }
+  if (layout.dataDir === current?.dataDir && layout.logDir === current.logDir) return layout;
+  throw obstacle(member, `it runs with other directories than ${service.label} would use at its next start`);
+}
+
+function runsEtcd({ args, env }: Invocation): boolean {
+  // A container's image may supply the program, and leave only flags or variables.
+  if (args.length === 0) return Object.keys(env).some((name) => name.startsWith('ETCD_'));
+  return (
+    args.some((word) => posix.basename(word) === 'etcd' && !word.startsWith('-')) ||
+    args[0]?.startsWith('--') === true
+  );
+}
+
+type Settings = (name: string) => string | undefined;
+
+/** If etcd has a configuration file, it ignores all flags and variables. */
+async function readSettings(
+  member: EtcdMemberConfig,
+  { args, env, cwd }: Invocation,
+  readFile: ReadFile,
+): Promise<Settings> {
+  const direct: Settings = (name) =>
+    readFlag(args, name) ?? (env[`ETCD_${name.toUpperCase().replaceAll('-', '_')}`] || undefined);
+  const configFile = direct('config-file');
+  if (configFile === undefined) return direct;
+  const path = posix.resolve(cwd, configFile);
+  const text = await readFile(path);
+  if (text === undefined && member.dataDir !== undefined) return () => undefined;
+  if (text === undefined) throw obstacle(member, `its configuration file ${path} does not exist`);
+  try {
+    const values = parse(text, { logLevel: 'error' }) ?? {};
+    return (name) => String(values[name] ?? '') || undefined;
+  } catch {
+    // The parser's error is not shown, because it quotes the file.
+    throw obstacle(member, `its configuration file ${path} is not valid YAML`);
+  }
+}
+
+/** systemd prints a command without quotes, so a value reaches to the next flag. The last flag wins. */
+function readFlag(args: readonly string[], name: string): string | undefined {
+  const at = args.findLastIndex((word) => new RegExp(`^--?${name}(=|$)`).test(word));
+  if (at < 0) return undefined;
+  const rest = args.slice(at + 1);
+  const end = rest.findIndex((word) => word.startsWith('-'));
+  const attached = /=(.*)/s.exec(args[at] ?? '')?.[1] ?? [];
+  const words = [attached, end < 0 ? rest : rest.slice(0, end)].flat();
+  return words.length === 0 ? 'true' : words.join(' ') || undefined;
+}
+
+function assertFits(member: EtcdMemberConfig, settings: Settings): void {
+  if (/^(true|t|1)$/i.test(settings('force-new-cluster') ?? ''))
+    throw obstacle(
+      member,
+      'its settings include `force-new-cluster`, so it would leave the cluster at every start',
+    );
+  const advertised = settings('initial-advertise-peer-urls');
+  if (advertised === undefined || isUnresolved(advertised)) {
+    const isUnconfigured =
+      advertised === undefined &&
+      settings('data-dir') !== undefined &&
+      settings('listen-peer-urls') === undefined;
+    if (!isUnconfigured || /\/\/(localhost|127\.0\.0\.1):2380$/.test(member.peerUrl)) return;
+    throw obstacle(member, `its settings have no peer URL, so it would not listen at ${member.peerUrl}`);
+  }
+  if (advertised.split(',').some((url) => url.trim().replace(/\/$/, '') === member.peerUrl)) return;
+  throw obstacle(
+    member,
+    `its settings have the peer URL ${advertised}, but the configuration says ${member.peerUrl}`,
+  );
+}
+
+function findLayout(
+  member: EtcdMemberConfig,
+  { args, cwd, user }: Invocation,
+  settings: Settings,
+): MemberLayout | undefined {
+  const [dataDir, walDir] = [settings('data-dir'), settings('wal-dir')];
+  if (dataDir === undefined || isUnresolved(dataDir)) return undefined;
+  if (walDir !== undefined && isUnresolved(walDir) && member.walDir === undefined)
+    throw obstacle(
+      member,
+      "its write-ahead log's directory is computed when it starts; set the member's `walDir`",
+    );
+  const logDir =
+    walDir === undefined || isUnresolved(walDir) ? walDir && member.walDir : posix.resolve(cwd, walDir);
+  const program = args.find((word) => word.endsWith('/etcd') && posix.isAbsolute(word));
+  return {
+    ...toLayout(posix.resolve(cwd, dataDir), logDir),
+    ...omitUndefined({ user, programDir: program && posix.dirname(program) }),
+  };
+}
+
+/** The value refers to a variable that is set only when the member starts. */
+function isUnresolved(value: string): boolean {
+  return value.includes('$');
+}
+
+/** A member that failed at its first start has a database, but no log. */
+function chooseFiles(paths: readonly string[]): DataFile[] {
+  const copy = (pattern: RegExp, dir: string) =>
+    paths.flatMap((path) => {
+      const name = posix.basename(path);
+      return pattern.test(name) ? [{ path, copyAs: `member/${dir}/${name}` }] : [];
+    });
+  const [database, logs] = [copy(/^db$/, 'snap'), copy(WAL_FILE, 'wal')];
+  return database.length === 0 || logs.length === 0 ? [] : [...database, ...copy(SNAP_FILE, 'snap'), ...logs];
+}

@@ -1,0 +1,165 @@
+import { posix } from 'node:path';
+import { omitUndefined } from '../../../core/compare.ts';
+import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
+import { GRACE_SECONDS, type HostedServer, type MemberDriver } from '../../hosts/driver.ts';
+import { serverHost } from '../../hosts/runner.ts';
+import { waitFor } from '../../hosts/wait.ts';
+import type { MemberHost } from '../admin.ts';
+import { fetchData } from './fetch.ts';
+import { type Inspection, inspectHost, obstacle } from './inspect.ts';
+import { assignDirectories, installScript } from './installScript.ts';
+import { findMember, type HostsContext, type MemberHosts } from './memberHosts.ts';
+import type { MemberProduct, NewData } from './product.ts';
+
+const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
+/** A member may have to be scheduled, attach its volume and load a large snapshot. */
+const STARTING_MS = 10 * 60_000;
+/** How long `inspect` repeats an earlier result. */
+const CURRENT_MS = 30_000;
+const WRONG_TARGET =
+  'it is reported as stopped, but a server answers at its address; ' +
+  'the configuration names the wrong host, unit or pod';
+
+/** Replaces members through a driver. */
+export class DrivenHosts<Member extends { readonly name: string }> implements MemberHosts {
+  readonly controlledBy = 'tool';
+  readonly #driver: MemberDriver;
+  readonly #product: MemberProduct<Member>;
+  readonly #members: readonly Member[];
+  readonly #context: HostsContext;
+  readonly #inspections = new Map<string, Promise<Inspection | PortError>>();
+  readonly #inspectedAt = new Map<string, number>();
+
+  constructor(
+    driver: MemberDriver,
+    product: MemberProduct<Member>,
+    members: readonly Member[],
+    context: HostsContext,
+  ) {
+    this.#driver = driver;
+    this.#product = product;
+    this.#members = members;
+    this.#context = context;
+  }
+
+  inspect(): Promise<readonly MemberHost[]> {
+    // An operator may have thought about the plan for a long time.
+    for (const [name, at] of this.#inspectedAt)
+      if (this.#context.clock.now() - at > CURRENT_MS) this.#forget(name);
+    return Promise.all(
+      this.#members.map(async (member) => this.#describe(member, await this.#inspect(member.name))),
+    );
+  }
+
+  async fetch(name: string, to: string): Promise<void> {
+    const found = await this.#inspect(name);
+    // The failure is wrapped, because a refused login to a host says nothing about the MetaStore's password.
+    if (isPortError(found)) throw obstacle({ name: `the host of ${name}` }, found.message);
+    if (found.files.length === 0) throw obstacle({ name }, `it has no data in ${found.layout.dataDir}`);
+    await fetchData(this.#driver, found, to);
+  }
+
+  async replace(name: string, data: NewData, runId: string): Promise<string | undefined> {
+    try {
+      // A host that failed earlier may have been repaired, or have come up, in the meantime.
+      if (isPortError(await this.#inspect(name))) this.#forget(name);
+      const found = await this.#inspect(name);
+      if (isPortError(found)) throw found;
+      return await this.#replace(found, data, runId);
+    } catch (cause) {
+      if (!isPortError(cause)) throw cause;
+      throw new DrError('E_NODE_CONTROL', {
+        message:
+          `Cannot replace ${name} through ${this.#driver.name}: ${cause.message.replace(/\.$/, '')}. ` +
+          'No data was deleted.',
+        context: { member: name },
+        cause,
+      });
+    }
+  }
+
+  patience(name: string): ReturnType<MemberHosts['patience']> {
+    const driver = this.#driver;
+    const server = this.#product.locate(this.#member(name));
+    const diagnose = async () =>
+      (await driver.diagnose?.(server)) ?? { isDown: (await driver.state(server)) === 'stopped', log: '' };
+    return { forMs: STARTING_MS, diagnose };
+  }
+
+  async #replace(found: Inspection, data: NewData, runId: string): Promise<string | undefined> {
+    const [driver, product] = [this.#driver, this.#product];
+    const { server, layout, owner, files } = found;
+    const { name } = server;
+    const directories = assignDirectories(layout);
+    const script = await installScript({
+      product,
+      name,
+      runId,
+      data,
+      layout,
+      directories,
+      owner: owner?.uid ?? '',
+    });
+    await this.#stop(server);
+    await driver.transfer(server, `set -e; ${script}`, omitUndefined({ inputFile: data.input?.path }));
+    await driver.enable(server);
+    return files.length === 0 ? undefined : posix.join(layout.dataDir, `${product.stateDir}.${runId}.old`);
+  }
+
+  async #stop(server: HostedServer): Promise<void> {
+    const driver = this.#driver;
+    if ((await driver.state(server)) === 'running') {
+      // The old member has nothing left to save, and a graceful stop would wait for its lost peers.
+      await driver.stop(server, 'at once');
+      const reason = await waitFor(this.#context, {
+        ...STOPPING,
+        goal: `${server.name} to stop`,
+        attempt: async () => {
+          if ((await driver.state(server)) !== 'stopped') throw new Error('it is not reported as stopped');
+        },
+      });
+      if (reason !== undefined) throw obstacle(server, reason);
+    }
+    if (await this.#context.answers(server.name)) throw obstacle(server, WRONG_TARGET);
+  }
+
+  #inspect(name: string): Promise<Inspection | PortError> {
+    const inspection =
+      this.#inspections.get(name) ??
+      attempt(async () => {
+        const found = await inspectHost(this.#driver, this.#product, this.#member(name));
+        if (found.isStopped && (await this.#context.answers(name)))
+          throw obstacle(found.server, WRONG_TARGET);
+        return found;
+      }).finally(() => this.#inspectedAt.set(name, this.#context.clock.now()));
+    this.#inspections.set(name, inspection);
+    return inspection;
+  }
+
+  #forget(name: string): void {
+    this.#inspections.delete(name);
+    this.#inspectedAt.delete(name);
+  }
+
+  #describe(member: Member, found: Inspection | PortError): MemberHost {
+    const server = this.#product.locate(member);
+    const head = { name: member.name, host: serverHost(server), through: this.#driver.name };
+    if (isPortError(found)) {
+      const state = isPortError(found, 'unavailable') ? 'down' : 'blocked';
+      return { ...head, state, obstacle: found.message.replace(/\.$/, '') };
+    }
+    const { service, layout, owner, files } = found;
+    return {
+      ...head,
+      state: 'ready',
+      service: service.label,
+      dataDir: layout.dataDir,
+      hasData: files.length > 0,
+      ...omitUndefined({ logDir: layout.logDir, owner: owner?.name, isEnabled: service.isEnabled }),
+    };
+  }
+
+  #member(name: string): Member {
+    return findMember(this.#members, name);
+  }
+}

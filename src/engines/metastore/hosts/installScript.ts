@@ -1,0 +1,101 @@
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { shellText } from '../../../core/commandLine.ts';
+import type { MemberLayout, MemberProduct, NewData } from './product.ts';
+
+/** The separate log directory as one word, or no word. */
+const LOGS = `\${logs:+"$logs"}`;
+
+export interface Installation {
+  readonly product: Pick<MemberProduct<never>, 'stateDir' | 'logPattern'>;
+  readonly name: string;
+  readonly runId: string;
+  readonly data: NewData;
+  readonly layout: Partial<MemberLayout>;
+  /** Shell lines that set `data` and `logs`. */
+  readonly directories: readonly string[];
+  /** A shell word for the uid that owns the new files. It is expanded in the data directory. */
+  readonly owner: string;
+}
+
+/**
+ * Returns the POSIX shell script that gives a stopped member its new data. A driver runs it, or an operator
+ * pastes it, so it is one line. It changes no setting and deletes no old file.
+ *
+ * Everything happens inside the data directory, which may be a mount point. The last rename is the commit:
+ * it brings in the new state together with a marker of this run. A script that is interrupted before it starts
+ * again from the beginning. A script that finds the marker does nothing, because the member may have voted
+ * since, and must never lose its data again.
+ */
+export async function installScript(installation: Installation): Promise<string> {
+  const { product, name, data, layout, owner } = installation;
+  const { stateDir: state, logPattern } = product;
+  const [member, marker] = [shellText([name]), `${state}/recovered-$run`];
+  return [
+    guardScript(installation),
+    'umask 022',
+    `mkdir -p -m 700 "$data" ${LOGS}`,
+    'cd "$data"',
+    `[ ! -e ${marker} ] || exit 0`,
+    `! grep -F " $(pwd -P)/${state}" /proc/mounts | grep -E "/${state}[ /]" || fail "this mount would hide the new data"`,
+    'aside() { old=$1.$run.old; while [ -e "$old" ]; do old=$old.old; done; [ ! -e "$1" ] || mv "$1" "$old"; }',
+    'new=$run.new',
+    'rm -rf $new',
+    'mkdir -m 700 $new',
+    ...(data.input === undefined ? [] : await receiveInput(data.input.path)),
+    ...data.prepare(layout),
+    `echo ${member} >$new/${marker}`,
+    `owner=${owner}`,
+    `[ "$(id -u)" != 0 ] || [ -z "$owner" ] || { chown -R "$owner" $new; chown "$owner" . ${LOGS}; }`,
+    `aside ${state}`,
+    `[ -z "$logs" ] || for f in ${logPattern}; do aside "$f"; done`,
+    ...data.finish(layout),
+    `sync -f $new ${LOGS} 2>/dev/null || sync`,
+    `mv $new/${state} .`,
+    'rm -r $new',
+    'sync . 2>/dev/null || sync',
+  ].join('; ');
+}
+
+/** Returns the start of `installScript`, which fails on the host of another member that this run has replaced. */
+export function guardScript({ product, name, runId, directories }: Installation): string {
+  return [
+    `run=${runId}`,
+    'fail() { echo "$*" >&2; exit 1; }',
+    ...directories,
+    `marker=$data/${product.stateDir}/recovered-$run`,
+    `[ ! -e "$marker" ] || grep -qxF ${shellText([name])} "$marker" || fail "this is the host of $(cat "$marker")"`,
+  ].join('; ');
+}
+
+/** The digest catches a broken transfer, and a file that an earlier recovery left under the same name. */
+async function receiveInput(path: string): Promise<string[]> {
+  const hash = createHash('sha256');
+  let size = 0;
+  for await (const chunk of createReadStream(path)) {
+    hash.update(chunk);
+    size += chunk.length;
+  }
+  return [
+    'input=$new/input',
+    `head -c ${size} >$input`,
+    `sha256sum <$input | grep -q ^${hash.digest('hex').slice(0, 16)} || fail "this is not the file of run $run"`,
+  ];
+}
+
+export function assignDirectories({
+  dataDir,
+  logDir = '',
+}: Pick<MemberLayout, 'dataDir' | 'logDir'>): string[] {
+  return [`data=${shellText([dataDir])}`, `logs=${logDir && shellText([logDir])}`];
+}
+
+/**
+ * Returns a shell word for the uid of a service whose settings may not name a user. It tries that user, the
+ * owners of the current directory and its parent, and the package's account. It skips root, who owns every
+ * new disk and can use the files of any other user.
+ */
+export function guessOwner(user: string, account: string): string {
+  const candidates = `id -u ${user}; stat -c %u . ..; id -u ${account}`;
+  return `$(set +e; { ${candidates}; } 2>/dev/null | grep -vx 0 | head -n 1)`;
+}

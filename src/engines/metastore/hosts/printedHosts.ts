@@ -1,0 +1,128 @@
+import type { KubernetesControl, SystemdControl } from '../../../config/config.ts';
+import { shellText } from '../../../core/commandLine.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import type { Reporter } from '../../../system/ports.ts';
+import type { HostedServer } from '../../hosts/driver.ts';
+import { commandsFor } from '../../hosts/printedCommands.ts';
+import { serverHost } from '../../hosts/runner.ts';
+import { systemctl } from '../../hosts/systemd.ts';
+import type { MemberHost } from '../admin.ts';
+import { guardScript, guessOwner, type Installation, installScript } from './installScript.ts';
+import { findMember, type MemberHosts } from './memberHosts.ts';
+import type { MemberProduct, NewData } from './product.ts';
+
+/** The operator needs time to read the instructions, reach the hosts and copy files. */
+const PATIENCE_MS = 60 * 60_000;
+
+type PrintedControl = SystemdControl | KubernetesControl;
+
+/** Prints the commands that replace a member. The caller waits until it sees their effect. */
+export class PrintedHosts<Member extends { readonly name: string }> implements MemberHosts {
+  readonly controlledBy = 'operator';
+  readonly #control: PrintedControl;
+  readonly #product: MemberProduct<Member>;
+  readonly #members: readonly Member[];
+  readonly #reporter: Reporter;
+
+  constructor(
+    control: PrintedControl,
+    product: MemberProduct<Member>,
+    members: readonly Member[],
+    reporter: Reporter,
+  ) {
+    this.#control = control;
+    this.#product = product;
+    this.#members = members;
+    this.#reporter = reporter;
+  }
+
+  async inspect(): Promise<readonly MemberHost[]> {
+    const control = this.#control;
+    return this.#members.map((member) => {
+      const server = this.#product.locate(member);
+      const { dataDir, logDir } = this.#product.assumeLayout(member);
+      const service =
+        control.kind === 'systemd'
+          ? `the unit ${server.unit ?? control.unit}`
+          : `the pod ${server.pod ?? server.name}`;
+      const head = { name: member.name, host: serverHost(server), service };
+      return { ...head, state: 'unchecked', ...omitUndefined({ dataDir, logDir }) };
+    });
+  }
+
+  async replace(name: string, data: NewData, runId: string): Promise<undefined> {
+    const [control, product] = [this.#control, this.#product];
+    const member = findMember(this.#members, name);
+    const server = product.locate(member);
+    const user =
+      control.kind === 'systemd'
+        ? `"$(${shellText(systemctl(control, server, 'show', '-p', 'User', '--value'))})"`
+        : '""';
+    const installation: Installation = {
+      product,
+      name,
+      runId,
+      data,
+      layout: product.assumeLayout(member),
+      directories: product.findDirectories(member),
+      owner: guessOwner(user, product.account),
+    };
+    const script = await installScript(installation);
+    const remarks = [
+      `Stop ${name}, rename its old data to ${product.stateDir}.${runId}.old, install the new data, and start it.`,
+      ...data.remarks,
+      'It is safe to run these commands again.',
+    ].map((remark) => `# ${remark}`);
+    const lines =
+      control.kind === 'systemd'
+        ? withSystemd(control, server, script, installation)
+        : withKubernetes(control, server, script, data);
+    const where = control.kind === 'systemd' && !control.userUnit ? ', as root' : '';
+    this.#reporter.note(
+      [`${commandsFor(control, server).where} (${server.address})${where}:`, ...remarks, ...lines].join(
+        '\n    ',
+      ),
+    );
+  }
+
+  patience(name: string): ReturnType<MemberHosts['patience']> {
+    const { log } = commandsFor(this.#control, this.#product.locate(findMember(this.#members, name)));
+    return {
+      forMs: PATIENCE_MS,
+      advice: `If you have run the commands for ${name}, \`${log}\` shows its errors.`,
+    };
+  }
+}
+
+/** A shell continues with the next pasted line after an error, so the commands form a single line. */
+function withSystemd(
+  control: SystemdControl,
+  server: HostedServer,
+  script: string,
+  installation: Installation,
+): string[] {
+  const { input } = installation.data;
+  const unit = (...args: string[]) => shellText(systemctl(control, server, ...args));
+  const install = shellText(['sh', '-ec', script]) + (input === undefined ? '' : ` <${input.copiedTo}`);
+  // A service that has failed repeatedly cannot be started until it is reset.
+  const start = `{ ${unit('start', '--no-block')} || { ${unit('reset-failed')} && ${unit('start', '--no-block')}; }; }`;
+  // Commands that are pasted on the wrong host must not stop a member of the new cluster.
+  const guard = shellText(['sh', '-ec', guardScript(installation)]);
+  const commands = [guard, unit('stop'), install, unit('enable'), start].join(' && ');
+  return input === undefined ? [commands] : [`# First, ${input.instruction}.`, commands];
+}
+
+function withKubernetes(
+  control: KubernetesControl,
+  server: HostedServer,
+  script: string,
+  { input }: NewData,
+): string[] {
+  const { stop, offline, start } = commandsFor(control, server);
+  return [
+    ...stop,
+    ...offline(`set -e; ${script}`, input?.path),
+    '# Continue only if no command has failed.',
+    ...start,
+  ];
+}

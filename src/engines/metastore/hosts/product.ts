@@ -1,0 +1,72 @@
+import type { HostedServer, Service } from '../../hosts/driver.ts';
+
+/** The directories and the user of a member. The paths are on the member's host. */
+export interface MemberLayout {
+  readonly dataDir: string;
+  /** The separate directory of etcd's write-ahead log, or of ZooKeeper's transaction log. */
+  readonly logDir?: string;
+  /** Set if the member may have such a directory, although `logDir` is absent. */
+  readonly isLogDirUnknown?: true;
+  /** The name or uid of the service's user, if its settings show it. */
+  readonly user?: string;
+  /** A directory with the product's tools, which may not be in the PATH of a remote shell. */
+  readonly programDir?: string;
+  /** ZooKeeper's id of the member. */
+  readonly myid?: number;
+}
+
+/** A file on a member's host, and its path in a copy of the member's data directory. */
+export interface DataFile {
+  readonly path: string;
+  readonly copyAs: string;
+}
+
+/**
+ * How etcd and ZooKeeper differ on a host. The shell fragments may use the variables `data` and `logs` for
+ * the two directories, and the functions of `installScript`.
+ */
+export interface MemberProduct<Member> {
+  /** The user that the product's packages create. */
+  readonly account: string;
+  /** The entry of the data directory that holds all of a member's state. */
+  readonly stateDir: string;
+  /** Shell patterns for the member's data files. */
+  readonly filePatterns: string;
+  /** A shell pattern for the entries of `logs` that a new member must not find. */
+  readonly logPattern: string;
+  /** Shell lines that fail if the host lacks one of the product's tools. */
+  readonly toolChecks: readonly string[];
+  locate(member: Member): HostedServer;
+  /** The layout that vlog-dr's configuration states. It is used for hosts that vlog-dr cannot inspect. */
+  assumeLayout(member: Member): Partial<MemberLayout>;
+  /** Shell lines that set `data` and `logs` on such a host. */
+  findDirectories(member: Member): readonly string[];
+  /**
+   * Reads the layout from the member's real settings. Throws `PortError` if the member could not take part in
+   * the new cluster with these settings. `readFile` returns `undefined` for a file that does not exist.
+   */
+  readLayout(
+    member: Member,
+    service: Service,
+    readFile: (path: string) => Promise<string | undefined>,
+  ): Promise<MemberLayout>;
+  /** Chooses the files from which the member's state can be read. Returns none if it has no state. */
+  chooseFiles(paths: readonly string[]): readonly DataFile[];
+}
+
+/** The data with which a member of the new cluster starts. */
+export interface NewData {
+  /** A file on this machine that the host needs. The script finds it at `$input`. */
+  readonly input?: {
+    readonly path: string;
+    /** How an operator brings the file to the host. Afterwards it is at `copiedTo`. */
+    readonly instruction: string;
+    readonly copiedTo: string;
+  };
+  /** Shell lines that create the product's `stateDir` in the directory `$new`. They change nothing else. */
+  prepare(layout: Partial<MemberLayout>): readonly string[];
+  /** Shell lines that run when the old data has been moved aside, just before the new data takes its place. */
+  finish(layout: Partial<MemberLayout>): readonly string[];
+  /** Remarks for an operator who runs the script by hand. */
+  readonly remarks: readonly string[];
+}

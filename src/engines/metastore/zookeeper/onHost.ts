@@ -1,0 +1,145 @@
+import { posix } from 'node:path';
+import type { ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
+import { shellText } from '../../../core/commandLine.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { listOf } from '../../../core/text.ts';
+import type { Service } from '../../hosts/driver.ts';
+import { obstacle } from '../hosts/inspect.ts';
+import type { DataFile, MemberLayout, MemberProduct, NewData } from '../hosts/product.ts';
+import { parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
+
+/** The default of the Debian package. */
+const USUAL_CONFIG_FILE = '/etc/zookeeper/conf/zoo.cfg';
+/** The newest snapshot may be incomplete. ZooKeeper then uses an earlier one. */
+const SNAPSHOTS_TO_COPY = 3;
+
+/** How ZooKeeper is set up on a host. */
+export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
+  account: 'zookeeper',
+  stateDir: VERSION_DIR,
+  filePatterns: `"$data"/${VERSION_DIR}/snapshot.* "\${logs:-$data}"/${VERSION_DIR}/log.*`,
+  logPattern: `"$logs"/${VERSION_DIR}`,
+  toolChecks: [],
+  locate: ({ name, address, dataDir, host, unit, pod }) => ({
+    name,
+    address,
+    host: host ?? readHost(address),
+    ...omitUndefined({ dataDir, unit, pod }),
+  }),
+  assumeLayout: ({ dataDir, dataLogDir, myid }) => omitUndefined({ dataDir, logDir: dataLogDir, myid }),
+  findDirectories: ({ dataDir, dataLogDir, configFile = USUAL_CONFIG_FILE }) => [
+    `config=${shellText([configFile])}`,
+    'setting() { [ -r "$config" ] || fail "cannot read $config; set the configFile of this member"; ' +
+      'sed -n "s/^ *$1 *= *\\([^[:space:]]*\\).*/\\1/p" "$config" | tail -n 1; }',
+    dataDir === undefined ? 'data=$(setting dataDir)' : `data=${shellText([dataDir])}`,
+    dataLogDir === undefined ? 'logs=$(setting dataLogDir)' : `logs=${shellText([dataLogDir])}`,
+  ],
+  readLayout,
+  chooseFiles,
+};
+
+function readHost(address: string): string {
+  return address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+}
+
+/** Parses the `key=value` lines of a `zoo.cfg`. */
+export function parseZooConfig(text: string): ReadonlyMap<string, string> {
+  const lines = text.matchAll(/^[ \t]*([\w.]+)[ \t]*[=:][ \t]*(.*?)[ \t\r]*$/gm);
+  return new Map([...lines].map(([, key = '', value = '']) => [key, value]));
+}
+
+async function readLayout(
+  member: ZooKeeperMemberConfig,
+  service: Service,
+  readFile: (path: string) => Promise<string | undefined>,
+): Promise<MemberLayout> {
+  const isConfigFile = (word: string) => /^[^-].*\.(cfg|properties)$/.test(word);
+  const started = [...service.configured, ...service.running].find(({ args }) => args.some(isConfigFile));
+  const cwd = started?.cwd ?? '/';
+  // `zkServer.sh` looks for a file name without a directory in a directory of its own.
+  const named = started?.args.findLast((word) => isConfigFile(word) && word.includes('/'));
+  const path = posix.resolve(cwd, named ?? member.configFile ?? USUAL_CONFIG_FILE);
+  const text = await readFile(path);
+  const user = service.running.at(-1)?.user ?? service.configured[0]?.user;
+  if (text === undefined) {
+    const { dataDir, dataLogDir: logDir, myid } = member;
+    if (dataDir !== undefined && logDir !== undefined)
+      return { dataDir, logDir, ...omitUndefined({ myid, user }) };
+    throw obstacle(
+      member,
+      `${path} does not exist; set the member's \`configFile\`, or its \`dataDir\` and \`dataLogDir\``,
+    );
+  }
+  const settings = parseZooConfig(text);
+  const [dataDir, logDir] = ['dataDir', 'dataLogDir'].map(
+    (key) => settings.get(key) && posix.resolve(cwd, settings.get(key) ?? ''),
+  );
+  if (!dataDir) throw obstacle(member, `${path} sets no dataDir`);
+  const servers = [...settings].filter(([key]) => /^server\.\d+$/.test(key));
+  if (servers.length === 0 && !settings.has('dynamicConfigFile') && member.hasPeers)
+    throw obstacle(member, `${path} has no \`server.N\` lines, so the member would run alone`);
+  const own = servers.filter(
+    ([, value]) => readHost(value.replace(/(:\d+):.*/, '$1')) === readHost(member.address),
+  );
+  const stored = Number((await readFile(posix.join(dataDir, 'myid')))?.trim()) || undefined;
+  const expected =
+    member.myid ?? (own.length === 1 ? Number(own[0]?.[0].slice('server.'.length)) : undefined);
+  if (stored !== undefined && expected !== undefined && stored !== expected)
+    throw obstacle(member, `its myid file says ${stored}, but it is server ${expected}`);
+  const myid = stored ?? expected;
+  if (myid === undefined && member.hasPeers)
+    throw obstacle(member, "it has no myid file; set the member's `myid`");
+  return {
+    dataDir,
+    ...omitUndefined({ logDir: logDir === dataDir ? undefined : logDir || undefined, user, myid }),
+  };
+}
+
+/** A server may keep years of files. It needs only its last snapshots, and the logs from the first of them. */
+function chooseFiles(paths: readonly string[]): DataFile[] {
+  const files = parseStateFiles(paths);
+  const snapshots = files.filter(({ kind }) => kind === 'snapshot').slice(-SNAPSHOTS_TO_COPY);
+  const [oldest] = snapshots;
+  if (oldest === undefined) return [];
+  const logs = files.filter(({ kind }) => kind === 'log');
+  const first = logs.findLastIndex(({ zxid }) => zxid <= oldest.zxid);
+  return [...snapshots.reverse(), ...logs.slice(Math.max(0, first))].map(({ path, name }) => ({
+    path,
+    copyAs: `${VERSION_DIR}/${name}`,
+  }));
+}
+
+/**
+ * The data of a seed (see `createSeed`), whose only snapshot is `snapshot`. Without one, the member starts
+ * empty.
+ */
+export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | undefined): NewData {
+  const { address, hasPeers, dataLogDir, configFile = USUAL_CONFIG_FILE } = member;
+  const state = `$new/${VERSION_DIR}`;
+  const host = readHost(address).replaceAll('.', '\\.');
+  const lookUp = `$(sed -n "s/^ *server\\.\\([0-9]*\\) *= *${host}:.*/\\1/p" "$config")`;
+  const requireId = (id: number | string) =>
+    `grep -qsx "[[:space:]]*[0-9][0-9]*[[:space:]]*" myid || { id=${id}; ` +
+    '[ "$id" -gt 0 ] 2>/dev/null || fail "set the myid of this member"; echo $id >$new/myid; }';
+  return {
+    ...(snapshot && {
+      input: {
+        path: snapshot.path,
+        instruction: `copy the directory ${posix.dirname(snapshot.path)} from this machine to that host as ./recovered`,
+        copiedTo: `recovered/${snapshot.name}`,
+      },
+    }),
+    prepare: ({ myid }) =>
+      listOf(
+        `mkdir ${state}`,
+        snapshot && `mv $input ${state}/${snapshot.name}`,
+        snapshot && `printf ${snapshot.zxid >> 32n} | tee ${state}/currentEpoch >${state}/acceptedEpoch`,
+        hasPeers && requireId(myid ?? lookUp),
+      ),
+    finish: () => ['[ ! -e $new/myid ] || { aside myid; mv $new/myid .; }'],
+    remarks:
+      dataLogDir === undefined
+        ? [`Its dataLogDir is read from ${configFile}. If it uses another file, change that path below.`]
+        : [],
+  };
+}
