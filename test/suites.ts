@@ -51,7 +51,13 @@ export const SUITES = {
   /**
    * Remote nodes and cloud storage. These tests need root, `.ci/install-remote` and `.ci/install-azurite`.
    */
-  remote: ['integration/cloud/', 'integration/restate/kubernetes', 'integration/restate/ssh'],
+  remote: [
+    'integration/cloud/',
+    'integration/hosts/',
+    'integration/restate/kubernetes',
+    'integration/restate/onHosts',
+    'integration/restate/ssh',
+  ],
   /** A rolling upgrade from the last release. Building that release needs the registry. */
   upgrade: ['compat/slow/lastRelease'],
   /** Further cases of features that `slow` already covers. */

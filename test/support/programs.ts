@@ -3,6 +3,7 @@ import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { describe } from 'vitest';
 import { findZooKeeper } from '../../src/engines/metastore/zookeeper/server.ts';
+import { findHostPrograms } from './hosts/lab.ts';
 import { findRemotePrograms } from './remote/processes.ts';
 import { findGateway } from './s3/packages.ts';
 
@@ -23,6 +24,10 @@ const known: Readonly<Record<string, External>> = {
   s3: { find: () => findGateway()?.root, howToGet: 'run .ci/install-s3 as root' },
   azurite: { find: findAzurite, howToGet: 'run .ci/install-azurite' },
   remote: { find: findRemotePrograms, howToGet: 'run .ci/install-remote, and the tests, as root' },
+  hosts: {
+    find: findHostPrograms,
+    howToGet: 'run .ci/install-remote, and the tests under .ci/offline, as root',
+  },
   etcd: { find: () => inPath('etcd'), howToGet: 'apt-get install etcd-server' },
   etcdctl: { find: () => inPath('etcdctl'), howToGet: 'apt-get install etcd-client' },
   zookeeper: { find: () => zookeeper?.java, howToGet: 'apt-get install zookeeper' },

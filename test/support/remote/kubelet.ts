@@ -37,8 +37,8 @@ interface Container {
 
 /**
  * Stands in for the scheduler and a kubelet. It runs the first container of each pod as a real process, in
- * its own root directory with the pod's volumes and host names, and serves the exec and port-forward streams
- * of the API server. Like a kubelet, it restarts containers, and gives a deleted pod a terminal phase once
+ * its own root directory with the pod's volumes and host names, and serves logs and the exec and port-forward
+ * streams. Like a kubelet, it restarts containers, and gives a deleted pod a terminal phase once
  * its process has exited.
  */
 export class TestKubelet {
@@ -48,6 +48,8 @@ export class TestKubelet {
   beforeExec: (pod: string, command: readonly string[]) => void = () => {};
   /** If true, the machine is cut off: its containers keep running, and it reports nothing. */
   isPartitioned = false;
+  /** The uids of pods whose containers are not restarted, as during a long back-off. */
+  readonly backingOff = new Set<string>();
   readonly #plane: ControlPlane;
   readonly #core: CoreV1Api;
   readonly #informer: Informer<V1Pod> & { list(): readonly V1Pod[] };
@@ -66,6 +68,10 @@ export class TestKubelet {
     this.#core = config.makeApiClient(CoreV1Api);
     this.#informer = makeInformer(config, '/api/v1/pods', () => this.#core.listPodForAllNamespaces());
     this.#server = createServer({ cert: readFileSync(plane.tls.cert), key: readFileSync(plane.tls.key) });
+    this.#server.on('request', ({ url = '' }, response) => {
+      const [, , namespace = '', pod = ''] = url.split('/');
+      response.end(readFileSync(this.log(namespace, pod), { flag: 'a+' }));
+    });
   }
 
   async start(): Promise<void> {
@@ -164,6 +170,7 @@ export class TestKubelet {
       pod.spec.containers[0]?.image === IMAGE &&
       pod.spec.imagePullSecrets?.[0]?.name === PULL_SECRET.name
     ) {
+      if (this.backingOff.has(uid)) return;
       if (container === undefined || hasExited(container.process)) this.#run(pod, uid);
       if (pod.status?.phase !== 'Running') await this.#report(pod, 'Running');
     }
@@ -259,6 +266,8 @@ export class TestKubelet {
       this.beforeExec(name, command);
       const [program = '', ...args] = this.#inContainer(container.pod, command);
       const child = spawn(program, args, { env: this.#environment(container.pod, container.ip) });
+      child.stdin.on('error', () => {});
+      socket.on('message', (data) => void (data[0] === 0 && child.stdin.write(data.subarray(1))));
       child.stdout.on('data', (data) => send(1, data));
       child.stderr.on('data', (data) => send(2, data));
       child.once('close', (code) => {
