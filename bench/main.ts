@@ -8,6 +8,7 @@ import { backupFollow } from './backupFollow.ts';
 import { backupInPath } from './backupInPath.ts';
 import { backups } from './backups.ts';
 import { dataBackup, dataRestore } from './data.ts';
+import { forceNewCluster } from './forceNewCluster.ts';
 import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine, type Machine } from './harness/machine.ts';
 import { tableOf } from './harness/print.ts';
@@ -55,6 +56,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   logletKinds,
   restorePoint,
   rto,
+  forceNewCluster,
   read,
   dataBackup,
   dataRestore,
