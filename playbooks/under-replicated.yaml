@@ -1,7 +1,7 @@
 schemaVersion: 1
 id: under-replicated
 title: After a recovery - restore full redundancy
-symptom: Sealed segments have too few complete copies, or a recovery has not been verified yet.
+symptom: Segments have too few complete copies, or a recovery has not been verified yet.
 severity: warning
 drivers: [native]
 minutes: { least: 2, most: 60 }
@@ -35,11 +35,13 @@ steps:
     id: verify
     phase: reconstitution
     title: Read everything back
-    why: Every copy of every entry is read. If nothing is lost, trimming and collection are allowed again.
+    why: >-
+      A copy of a last loglet that lacks acknowledged entries is completed. Then every copy of every entry is read. If nothing
+      is lost, trimming and collection are allowed again.
     command: verify --apply
     verify: { not: { finding: RECOVERY_NOT_VERIFIED } }
     ifItFails: Nothing is deleted until the check passes. The output lists the affected positions and servers.
-    undo: There is nothing to undo. This step only reads, and then allows trimming again.
+    undo: There is nothing to undo. This step only adds missing entries, reads, and allows trimming again.
   - do: run
     id: backup
     phase: reconstitution

@@ -3,6 +3,7 @@ import { backupChecks } from './checks/backups.ts';
 import { isSplit } from './checks/etcd.ts';
 import { lastLogletChecks } from './checks/lastLoglet.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
+import { missingLogChecks } from './checks/missingLogs.ts';
 import { pathChecks } from './checks/paths.ts';
 import { recoveryChecks } from './checks/recovery.ts';
 import { rollbackChecks } from './checks/rollback.ts';
@@ -15,6 +16,7 @@ import { EXPLAINED, type Finding, type FindingCode, type Severity } from './find
 /** The checks for native clusters. The checks for Restate are in `verbs/assess`. */
 const CHECKS = [
   ...metaStoreChecks,
+  ...missingLogChecks,
   ...accessChecks,
   ...recoveryChecks,
   ...rollbackChecks,

@@ -65,6 +65,7 @@ function forWhom(findings: Served['findings']): string[] {
 
 function ofOne(log: ServedLog, findings: Served['findings']): string {
   const { logId, trimPoint, tail, writable, segments } = log;
+  if (segments.length === 0) return `Log ${logId} is missing.`;
   const takes = `Log ${logId} takes ${writable ? 'appends' : 'no appends'}`;
   if (tail === null && segments.length > 1) return `${takes}, and its tail is unknown.`;
   if (!isReadable(log))
@@ -123,7 +124,8 @@ function isReadable({ trimPoint, tail }: ServedLog): boolean {
 
 /** Reports whether every acknowledged entry is reachable. */
 export function isWhole(log: ServedLog): boolean {
-  return log.segments.every(({ missing }) => missing.length === 0) && !hasUnknownEnd(log);
+  const { segments } = log;
+  return segments.length > 0 && segments.every(({ missing }) => missing.length === 0) && !hasUnknownEnd(log);
 }
 
 /**

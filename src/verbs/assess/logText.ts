@@ -17,6 +17,8 @@ const ROLLBACKS: ReadonlySet<string> = new Set(['TAIL_WENT_BACK', 'BACKUP_DIFFER
  */
 export function logText(log: AssessedLog, assessment: Assessment, hasPicture: boolean): string[] {
   const isEvidence = log.chainFrom === 'evidence';
+  if (isEvidence && log.segments.length === 0 && assessment.cluster.engine === 'native')
+    return ['', `Log ${log.logId}: MISSING; no chain and no loglet of it was found`];
   const version = isEvidence ? `possibly version ${log.version}` : `version ${log.version}`;
   const isRolledBack = assessment.findings.some(
     ({ code, logId }) => logId === log.logId && ROLLBACKS.has(code),

@@ -100,6 +100,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   LOG_NOT_EXAMINED:
     'A sequencer could not be asked whether it reaches its members, so it is unknown whether appends succeed. ' +
     'This is a warning unless its server only runs an earlier release. ' +
+    'Or whole logs may be missing, because the MetaStore was lost and some disks cannot be examined. ' +
     'On Restate: a log uses a loglet that is not replicated, such as the local one. ' +
     'vlog-dr cannot examine or recover its records.',
   NODES_MOVED:

@@ -5,7 +5,7 @@ import { describeWaysForward, measureRegister } from '../../registerSize.ts';
 import { inflect, plural } from '../../text.ts';
 import { describeNonVoters, listVoters } from '../../voters.ts';
 import type { ClusterState } from '../clusterState.ts';
-import type { Check, Finding } from '../finding.ts';
+import type { Check } from '../finding.ts';
 import { outdated } from '../outdated.ts';
 import { eachLog } from './each.ts';
 import { describeCompaction, findSplit } from './etcd.ts';
@@ -98,41 +98,6 @@ const metaStoreLost = eachLog(({ logId, register, rebuilt, snapshot }, { observa
 });
 
 /**
- * Reports a log of which only the trim point is left, because the MetaStore and the disks of all its servers
- * were lost.
- */
-const onlyTrimPointLeft: Check = ({ observation, logs, servers, unreadable }) => {
-  if (!observation.registerReadable) return [];
-  const silent = [...servers].flatMap(([id, { state }]) =>
-    state === 'unreachable' || state === 'foreign' ? [id] : [],
-  );
-  return logs.flatMap(({ logId, register, rebuilt: { branching, trim } }): Finding | Finding[] => {
-    const isLeft = register === undefined && branching.path.length === 0 && trim.claimed > 0n;
-    if (!isLeft || unreadable.has(logId)) return [];
-    const message =
-      `Log ${logId} was trimmed to ${trim.claimed}, and nothing else of it is left: no register, ` +
-      'no backup, and no loglet on a server that answers.';
-    // An unreachable server may still hold the whole log.
-    if (silent.length === 0)
-      return {
-        code: 'SEGMENT_LOST',
-        logId,
-        next: null,
-        message:
-          `${message} Use a different name for a replacement log, ` +
-          'because positions of this log have already been assigned.',
-      };
-    const them = inflect(silent.length, 'it', 'them');
-    return {
-      code: 'SEGMENT_UNREADABLE',
-      logId,
-      serverIds: silent,
-      message: `${message} ${listed(silent)} may hold more of it, so do not wipe ${them}.`,
-    };
-  });
-};
-
-/**
  * Reports a register that does not hold the newest chain of its log: a backup was restored over it, or a
  * recovery did not reach it.
  */
@@ -198,7 +163,6 @@ export const metaStoreChecks: readonly Check[] = [
   ({ metaStore }) => fillingFound(metaStore),
   registerFilling,
   metaStoreLost,
-  onlyTrimPointLeft,
   metaStoreStale,
   metaStoreUnreachable,
   registerUnreadable,

@@ -163,12 +163,15 @@ describe('a log of which only the trim point remains', () => {
 
   test('is not reported as lost while its register cannot be read', () => {
     const world = trimmed();
-    expect(wrong(world, observing(world, { registerReadable: false }))).toEqual(['METASTORE_UNREACHABLE']);
+    expect(wrong(world, observing(world, { registerReadable: false }))).toEqual([
+      'METASTORE_UNREACHABLE',
+      'LOG_NOT_EXAMINED',
+    ]);
     expect(wrong(world, { unreadable: new Map([[LOG, 'not JSON']]) })).toEqual(['REGISTER_UNREADABLE']);
   });
 
-  test('has lost nothing if the trim point is 0', () => {
-    expect(wrong(trimmed(0n))).toEqual([]);
+  test('is also lost if the trim point is 0, which is how the stores record a log', () => {
+    expect(wrong(trimmed(0n))).toEqual(['SEGMENT_LOST']);
   });
 });
 
