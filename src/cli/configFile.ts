@@ -4,7 +4,8 @@ import { dirname, join, resolve } from 'node:path';
 import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '../config/config.ts';
 import type { Context } from '../config/normalize.ts';
 import { nativeOnly, parseConfig } from '../config/parse.ts';
-import { YAML_LIMIT } from '../config/problems.ts';
+import { describeValue, YAML_LIMIT } from '../config/problems.ts';
+import { hasScheme, PATH_FORM } from '../config/schemes.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import { isThere, readAtMost } from './userFiles.ts';
@@ -58,7 +59,7 @@ function setting(name: keyof typeof ENVIRONMENT, flags: Flags, env: Environment)
 
 async function findFile(given: string | undefined, env: Environment, cwd: string): Promise<string> {
   if (given !== undefined) return resolvePath(cwd, given, env);
-  const home = env.XDG_CONFIG_HOME || join(findHome(env), '.config');
+  const home = directoryIn(env, 'XDG_CONFIG_HOME') || join(findHome(env), '.config');
   const candidates = [join(cwd, 'vlog-dr.yaml'), join(home, 'vlog-dr', 'config.yaml')];
   for (const candidate of candidates.flatMap((path) => [path, path.replace(/yaml$/, 'yml')])) {
     if (await isThere(candidate)) return candidate;
@@ -69,6 +70,15 @@ async function findFile(given: string | undefined, env: Environment, cwd: string
       'Nothing was read or changed.',
     hint: 'Pass `--config FILE`, or create a configuration with `vlog-dr init`.',
     context: { candidates },
+  });
+}
+
+function directoryIn(env: Environment, variable: string): string | undefined {
+  const value = env[variable];
+  if (value === undefined || !hasScheme(value)) return value;
+  throw refusal('E_CONFIG', {
+    message: `${variable} must be ${PATH_FORM}, not ${describeValue(value)}.`,
+    hint: 'Correct or unset the variable.',
   });
 }
 
@@ -88,7 +98,7 @@ async function readConfig(file: string): Promise<string> {
 }
 
 function createContext(file: string, env: Environment, cwd: string): Context {
-  const state = env.XDG_STATE_HOME || join(findHome(env), '.local', 'state');
+  const state = directoryIn(env, 'XDG_STATE_HOME') || join(findHome(env), '.local', 'state');
   return {
     file,
     resolveFromFile: (path) => resolvePath(dirname(file), path, env),
@@ -106,9 +116,9 @@ function resolvePath(base: string, path: string, env: Environment): string {
   if (!/^~(\/|$)|\$\{/.test(path) || existsSync(literal)) return literal;
   const expanded = path.replace(/^~(?=\/|$)|\$\{([^}]*)\}/g, (_, name: string | undefined) => {
     const value = name === undefined ? findHome(env) : env[name];
-    if (value) return value;
+    if (value && !(path.startsWith('$') && hasScheme(value))) return value;
     throw refusal('E_CONFIG', {
-      message: `The path ${path} uses the environment variable ${name}, which is not set.`,
+      message: `The path ${path} uses the environment variable ${name}, which ${value ? 'holds a URL' : 'is not set'}.`,
       hint: 'Set the variable, or write the path in full.',
     });
   });

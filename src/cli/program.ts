@@ -79,7 +79,15 @@ export function parseCommandLine<A>(
   return invocation === undefined ? { printed } : { printed, invocation };
 }
 
-export async function runInvocation<A>(app: A, { spec, args, options }: Invocation<A>): Promise<ExitCode> {
+export async function runInvocation<A>(
+  app: A,
+  { spec, args, options, values }: Invocation<A>,
+): Promise<ExitCode> {
+  // This module loads the parser of the configuration, which `--help` does not need.
+  const { assertKnownScheme } = await import('./schemes.ts');
+  for (const [flags] of [...GLOBAL_OPTIONS, ...(spec.options ?? []), ...(spec.hiddenOptions ?? [])])
+    assertKnownScheme(flags, [values[new Option(flags).attributeName()]].flat());
+  assertKnownScheme(spec.args ?? '', args);
   const command = await spec.load();
   return await command(app, args, options);
 }

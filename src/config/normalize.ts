@@ -19,6 +19,7 @@ import type { EtcdConfigInput } from './schema/metaStore.ts';
 import type { ClusterConfigInput } from './schema/native.ts';
 import type { RepositoryConfigInput } from './schema/repository.ts';
 import type { RestateConfigInput } from './schema/restate.ts';
+import { hasScheme } from './schemes.ts';
 import { resolveZooKeeper, zooKeeperAt } from './zookeeperMetaStore.ts';
 
 /** Values that override the file. Flags take precedence over `VLOG_DR_*` variables. */
@@ -186,7 +187,8 @@ export function parseMetaStore(
   if (text.startsWith('etcd+')) return parseEtcdAddress(text);
   // Reject a bare HOST:PORT. Read as a directory, it would be an empty MetaStore, and a healthy cluster would
   // seem to have lost its own.
-  if (/^[^/\\]+:\d+\/?$/.test(text)) return undefined;
+  if (/^[^/\\]+:(\d+\/?$|\d{3,5}\/)/.test(text)) return undefined;
+  if (hasScheme(text) && !text.startsWith('file://')) return undefined;
   return { dir: text.replace(/^file:\/\//, '') };
 }
 

@@ -7,6 +7,7 @@ import { ruleProblems } from './rules.ts';
 import { clusterConfigSchema } from './schema/native.ts';
 import { restateConfigSchema } from './schema/restate.ts';
 import { namedClustersSchema } from './schema.ts';
+import { findPathsWithScheme } from './schemes.ts';
 
 interface ParseRequest {
   readonly text: string;
@@ -29,7 +30,7 @@ export function parseConfig({ text, context, overrides, cluster }: ParseRequest)
     detectDriver(chosen) === 'native'
       ? normalize(shaped(clusterConfigSchema, chosen, file), overrides, context, problems)
       : normalizeRestate(shaped(restateConfigSchema, chosen, file), overrides, context, problems);
-  problems.push(...ruleProblems(config));
+  problems.push(...findPathsWithScheme(chosen), ...findPathsWithScheme(overrides), ...ruleProblems(config));
   if (problems.length > 0)
     throw configError(
       file,
@@ -45,6 +46,12 @@ export function parseConfig({ text, context, overrides, cluster }: ParseRequest)
 const INSTEAD: Readonly<Record<string, readonly [keyof ConfigOverrides, name: string]>> = {
   durability: ['durability', ENVIRONMENT.durability[0]],
   'repository.url': ['repository', `--repository or ${ENVIRONMENT.repository[0]}`],
+  stateDir: ['stateDir', `stateDir or ${ENVIRONMENT.stateDir[0]}`],
+  chainCacheDir: ['chainCacheDir', `chainCacheDir or ${ENVIRONMENT.chainCache[0]}`],
+  tokenFile: ['tokenFile', `tokenFile or ${ENVIRONMENT.tokenFile[0]}`],
+  caFile: ['caFile', `caFile or ${ENVIRONMENT.caFile[0]}`],
+  certFile: ['certFile', `certFile or ${ENVIRONMENT.certFile[0]}`],
+  keyFile: ['keyFile', `keyFile or ${ENVIRONMENT.keyFile[0]}`],
   'timeouts.requestMs': ['requestTimeoutMs', `--request-timeout or ${ENVIRONMENT.requestTimeout[0]}`],
 };
 

@@ -14,6 +14,7 @@ import { isOverheard, parseSocketPath } from '../system/network.ts';
 import type { AnyConfig, Config, ConfigProblem, EtcdConfig, RestateConfig } from './config.ts';
 import type { MemberConfig } from './members.ts';
 import { describeValue } from './problems.ts';
+import { ADDRESS_FORMS } from './restateAddresses.ts';
 import { findZooKeeperProblems } from './zookeeperMetaStore.ts';
 
 type Rule<C extends AnyConfig> = (config: C) => ConfigProblem[];
@@ -45,11 +46,9 @@ const RULES: Readonly<Record<string, Rule<Config>>> = {
             : problem(path, 'https, because a token is sent to this address', text);
         }),
   serversSpeakHttp: (config) =>
-    config.logServers.flatMap(({ url }, index) =>
-      /^https?:\/\//.test(url) || parseSocketPath(url) !== undefined
-        ? []
-        : problem(`logServers[${index}].url`, 'an http or https URL, or unix:/path/of/a.sock', url),
-    ),
+    config.logServers.flatMap(({ url }, index) => serverUrlProblems(`logServers[${index}].url`, url)),
+  metaStoreSpeaksHttp: ({ metaStore }) =>
+    metaStore.kind === 'file-http' ? serverUrlProblems('metaStore.endpoints[0]', metaStore.url) : [],
   zooKeeperMetaStoreIsComplete: ({ metaStore }) =>
     metaStore.kind === 'zookeeper' ? findZooKeeperProblems(metaStore) : [],
   requiredSnapshotsCanBeSigned: ({ repository }) =>
@@ -106,6 +105,21 @@ const COMMON_RULES: Readonly<Record<string, Rule<AnyConfig>>> = {
     config.driver === 'restate'
       ? addressProblems('partitionSnapshots.url', config.partitionSnapshots?.url)
       : [],
+  objectStoresSpeakHttp: (config) => [
+    ...endpointProblems('repository', config.repository),
+    ...endpointProblems(
+      'partitionSnapshots',
+      config.driver === 'restate' ? config.partitionSnapshots : undefined,
+    ),
+  ],
+  nodesSpeakHttp: (config) =>
+    config.driver === 'restate'
+      ? config.nodes.flatMap(({ address }, index) =>
+          /^(https?:\/\/|unix:)/.test(address)
+            ? []
+            : problem(`nodes[${index}].address`, ADDRESS_FORMS, address),
+        )
+      : [],
   snapshotCacheIsUsable: (config) => (config.driver === 'restate' ? snapshotCacheProblems(config) : []),
   credentialsFitTheirStore: (config) => [
     ...credentialProblems('repository', config.repository),
@@ -135,6 +149,19 @@ export function ruleProblems(config: AnyConfig): ConfigProblem[] {
 
 function problem(path: string, expected: string, received?: string | number): ConfigProblem[] {
   return [{ path, expected, received: describeValue(received) }];
+}
+
+function serverUrlProblems(path: string, url: string): ConfigProblem[] {
+  return /^https?:\/\//.test(url) || parseSocketPath(url) !== undefined
+    ? []
+    : problem(path, 'an http or https URL, or unix:/path/of/a.sock', url);
+}
+
+function endpointProblems(path: string, store: Config['repository']): ConfigProblem[] {
+  const endpoint = store?.endpoint;
+  return endpoint === undefined || /^https?:\/\//i.test(endpoint)
+    ? []
+    : problem(`${path}.endpoint`, 'an http or https URL', endpoint);
 }
 
 function addressProblems(path: string, url: string | undefined): ConfigProblem[] {

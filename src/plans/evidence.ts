@@ -1,5 +1,7 @@
 import type { Files, Stores } from '../cli/app.ts';
 import { type Options, usageError } from '../cli/options.ts';
+import { METASTORE_FORMS, parseMetaStore } from '../config/normalize.ts';
+import { describeValue } from '../config/problems.ts';
 import { decodeAnyRegister } from '../core/codec/chain.ts';
 import type { ChainEvidence, EvidenceOptions, RejectedEvidence } from '../core/evidence.ts';
 import { SECOND_MS } from '../core/quantities.ts';
@@ -15,16 +17,23 @@ import type { MetaStore } from '../log/metaStore.ts';
  */
 export function evidenceFrom(app: Files & Stores, options: Options<'rebuild-metastore'>): EvidenceOptions {
   const into = options.text('into');
-  const located = (location: string) =>
-    isAddress(location) ? location : app.absolute(location.replace(/^file:\/\//, ''));
   return {
     useRepository: options.flag('backup'),
     backups: options.texts('fromBackup'),
     caches: options.texts('fromCaches').map(app.absolute),
-    metaStores: options.texts('fromMetastore').map(located),
+    metaStores: options.texts('fromMetastore').map((text) => locate(app, '--from-metastore', text)),
     dataDirs: options.texts('fromDataDir').map(app.absolute),
-    ...(into !== undefined && { into: located(into) }),
+    ...(into !== undefined && { into: locate(app, '--into', into) }),
   };
+}
+
+/** An address is printed and saved with the plan, so it must not hold a password. */
+function locate(app: Files, flag: string, text: string): string {
+  const found = parseMetaStore(text);
+  if (found === undefined) throw usageError(`${flag} takes ${METASTORE_FORMS}, not ${describeValue(text)}.`);
+  if ('dir' in found) return app.absolute(found.dir);
+  if (/\/\/[^/]*@/.test(text)) throw usageError(`${flag} takes an address without a user and password.`);
+  return text;
 }
 
 /**
@@ -73,7 +82,8 @@ export async function openEvidence(
 }
 
 function isAddress(location: string): boolean {
-  return /^((etcd\+)?http|zk|zookeeper)s?:\/\//.test(location);
+  const found = parseMetaStore(location);
+  return found !== undefined && !('dir' in found);
 }
 
 async function readCaches(app: Files, locations: readonly string[]) {

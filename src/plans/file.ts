@@ -2,18 +2,21 @@ import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
 import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
 import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
+import { omitUndefined } from '../core/compare.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
 import { type UpgradedPlan, upgradePlan } from './earlierPlans.ts';
 import type { Plan } from './plan.ts';
 
 /**
- * A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, and a digest over
- * both.
+ * A saved plan. Its file holds the plan's fields, the evidence to read again at apply time, the name of its
+ * MetaStore, and a digest over all of them.
  */
 export interface SavedPlan<P extends Plan = Plan> {
   readonly plan: P;
   readonly evidence: EvidenceOptions;
+  /** The MetaStore that the plan was made for. Releases up to d245e23f did not save it. */
+  readonly targetMetaStore?: string;
   /**
    * Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores
    * that.
@@ -21,14 +24,18 @@ export interface SavedPlan<P extends Plan = Plan> {
   readonly earlier?: UpgradedPlan & { readonly text: string };
 }
 
-const trailerSchema = z.looseObject({ evidence: evidenceOptionsSchema, fileDigest: z.string() });
+const trailerSchema = z.looseObject({
+  evidence: evidenceOptionsSchema,
+  targetMetaStore: z.string().exactOptional(),
+  fileDigest: z.string(),
+});
 
 export function encodePlanFile(saved: SavedPlan): string {
   return saved.earlier?.text ?? `${toJson(planFile(saved), 2)}\n`;
 }
 
-function planFile({ plan, evidence }: SavedPlan) {
-  const file = { ...plan, evidence };
+function planFile({ plan, evidence, targetMetaStore }: SavedPlan) {
+  const file = { ...plan, evidence, ...omitUndefined({ targetMetaStore }) };
   return { ...file, fileDigest: digestOf(file) };
 }
 
@@ -70,23 +77,24 @@ export function decodeSavedPlan<P extends Plan>(
   if (text === '') throw badPlan('It is empty, or too large to read. Plan again.');
   const outer = decodeJson(trailerSchema, text);
   if (!outer.ok) throw outer.isUnknownVersion ? newerPlan() : badPlan(outer.problem);
-  const { evidence, fileDigest, ...stored } = outer.value;
+  const { evidence, targetMetaStore, fileDigest, ...stored } = outer.value;
+  const trailer = { evidence, ...omitUndefined({ targetMetaStore }) };
   const upgraded = upgradePlan(stored);
   const plan = schema.safeParse(upgraded?.plan ?? stored);
-  const isIntact = matchesDigests(stored, evidence, fileDigest);
+  const isIntact = matchesDigests(stored, trailer, fileDigest);
   if (!plan.success) {
     if (isIntact || hasLaterVersion(stored)) throw newerPlan();
     throw badPlan(firstProblem(plan.error));
   }
   if (!isIntact) throw badPlan('It does not match its own digest, so it was modified after it was saved.');
-  return { plan: plan.data, evidence, ...(upgraded && { earlier: { ...upgraded, text } }) };
+  return { plan: plan.data, ...trailer, ...(upgraded && { earlier: { ...upgraded, text } }) };
 }
 
 /** The digests cover the plan as it was stored, before any conversion. */
-function matchesDigests(stored: Record<string, unknown>, evidence: object, fileDigest: string): boolean {
+function matchesDigests(stored: Record<string, unknown>, trailer: object, fileDigest: string): boolean {
   const { planId, ...body } = stored;
   try {
-    return digestOf(body) === planId && digestOf({ ...stored, evidence }) === fileDigest;
+    return digestOf(body) === planId && digestOf({ ...stored, ...trailer }) === fileDigest;
   } catch {
     // A value without a canonical form, such as a fraction, cannot have been written by any release.
     return false;

@@ -36,6 +36,7 @@ import { explainFailure } from './runs/effect.ts';
 import type { Journal, RunHead, RunOutcome, StepReport } from './runs/journal.ts';
 import { listSteps, type OpenRun, type RunStore } from './runs/store.ts';
 import { listActions, type StepLister } from './steps.ts';
+import { nameTarget, withTarget } from './target.ts';
 
 /** The part of the application that planning and applying need. */
 export interface PlanApp extends Cli, Files, Clusters, Stores, Pick<Servers, 'openThrowAwayRestate'> {
@@ -155,7 +156,8 @@ export async function finishPlan<P extends Plan>(
   { plan, kind, evidence = NO_EVIDENCE }: Planned<P>,
   options: Options<Declaring<'planOut'>>,
 ): Promise<ExitCode> {
-  const saved = { plan, evidence };
+  const targetMetaStore = nameTarget(connection.config, evidence);
+  const saved = { plan, evidence, targetMetaStore };
   const file = options.text('planOut');
   if (file !== undefined) {
     await app.writeNewText(file, planFileText(saved));
@@ -163,7 +165,8 @@ export async function finishPlan<P extends Plan>(
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
   const next = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
-  app.out.result({ ...plan, evidence, applied: false }, () => `${kind.text(plan, app.out)}\n`, next);
+  const text = () => `${withTarget(kind.text(plan, app.out), targetMetaStore)}\n`;
+  app.out.result({ ...plan, evidence, targetMetaStore, applied: false }, text, next);
   return (kind.exitCode ?? exitByDecision)(plan);
 }
 
@@ -181,7 +184,8 @@ export async function applyPlan<P extends Plan>(
   showPlan(app, connection, saved, kind);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
-    app.out.result({ ...plan, applied: false }, () => 'Nothing was changed.');
+    const targetMetaStore = nameTarget(connection.config, saved.evidence);
+    app.out.result({ ...plan, targetMetaStore, applied: false }, () => 'Nothing was changed.');
     return (kind.exitCode ?? exitByDecision)(plan);
   }
   if (connection.engine !== 'restate') await assertOneCluster(connection.cluster);
@@ -228,7 +232,10 @@ export async function runPlan<P extends Plan>(
   const runs = app.runs(connection.config);
   const { plan } = saved;
   const head = { command: plan.command ?? plan.kind, cluster: plan.cluster, ...(consent && { consent }) };
-  const run = await (begun === undefined ? runs.open(head, planFileText(saved)) : runs.resume(begun));
+  const targetMetaStore = nameTarget(connection.config, saved.evidence);
+  const run = await (begun === undefined
+    ? runs.open(head, planFileText({ ...saved, targetMetaStore }))
+    : runs.resume(begun));
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
   const finish = () => (finished ??= run.finish(outcome));
@@ -252,7 +259,7 @@ export async function runPlan<P extends Plan>(
   }
   const { runId } = run;
   const steps = run.journal.report();
-  const document = { ...saved.plan, applied: true, runId, steps, ...applied.results };
+  const document = { ...saved.plan, targetMetaStore, applied: true, runId, steps, ...applied.results };
   return { document, ...textAfter(applied, saved.evidence), exit: applied.exit };
 }
 
@@ -328,14 +335,18 @@ async function journalFor(
 function showPlan<P extends Plan>(
   app: PlanApp,
   connection: AnyConnection,
-  { plan, earlier }: SavedPlan<P>,
+  { plan, evidence, targetMetaStore, earlier }: SavedPlan<P>,
   kind: PlanKind<P>,
 ): void {
   assertSameCluster(connection, plan);
   // A plan that an earlier release saved lists the steps of that release. The operator must see those that
   // will be run now.
   const actions = hasWork(plan) ? listActions(kind.steps(plan).steps) : plan.actions;
-  app.reporter.note(kind.text({ ...plan, actions }, app.out));
+  const target = nameTarget(connection.config, evidence);
+  app.reporter.note(withTarget(kind.text({ ...plan, actions }, app.out), target));
+  // Another machine may know the same MetaStore by another address, so this is not refused.
+  if (targetMetaStore !== undefined && targetMetaStore !== target)
+    app.reporter.warn(`The plan was made for the MetaStore ${targetMetaStore}, but will write to ${target}.`);
   if (earlier?.obsolete === undefined) return;
   const { reason, command } = earlier.obsolete;
   throw refusal('E_PLAN_OUT_OF_DATE', {

@@ -46,6 +46,8 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
     ...plan,
     /** For a plan that was not applied, the evidence that an apply will read again. */
     evidence: evidenceOptionsSchema.optional(),
+    /** The MetaStore to which the plan writes. */
+    targetMetaStore: z.string().optional(),
     applied: z.boolean(),
     runId: z.string().optional(),
     steps: z.array(stepReportSchema).optional(),
