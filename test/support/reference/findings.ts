@@ -49,11 +49,13 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   POSITIONS_REUSED:
     'The repository or a server holds committed entries beyond the end of a segment, ' +
     'and the log has continued without them. It is a warning if a loss was accepted there.',
-  SEGMENT_LOST: 'No server has some positions. A backup of the entries or an old disk may still have them.',
+  SEGMENT_LOST:
+    'No server has some positions, or any part of a recorded log. A backup of the entries or an old disk may still have them.',
   LOGLET_UNSEALABLE:
     'The end of a log is unknown, ' +
     'because unreachable servers could hold the only copies of acknowledged entries.',
-  SEGMENT_UNREADABLE: 'Only unreachable servers may have some positions. Do not wipe those servers.',
+  SEGMENT_UNREADABLE:
+    'Only unreachable servers may have some positions, or a whole log. Do not wipe those servers.',
   WRONG_REPOSITORY: 'The repository that a log requires is missing, so the log cannot be reconfigured.',
   LOG_STUCK_SEALED: 'The last loglet is sealed and has no successor. No entry is lost.',
   LOG_NOT_ACTIVATED: 'A new loglet was installed but not activated. No entry is lost.',

@@ -79,6 +79,10 @@ it('lists the worst finding first and the next command last when the MetaStore i
                1.
       WARN     SEGMENT_UNDER_REPLICATED: Segment 0 of log 1 has fewer complete
                copies than it should.
+      WARN     LOG_NOT_EXAMINED: Whole logs may be missing from this report, if they
+               were stored only on s2. The MetaStore cannot rule that out now.
+               Compare the logs in this report with those that your applications
+               use.
 
     MetaStore   LOST  memory, generation 1; it has no chain of log 1
     LogServers  OK    s1, s3, s4, s5
