@@ -85,13 +85,14 @@ export class Host {
       ...this.#shared.map((path) => `--bind-ro=${path}`),
       ...this.#disks.map((point) => `--bind=${this.path(point)}:${point}`),
     ];
+    // The console must be read, or systemd blocks as soon as its buffer is full.
     const nspawn = [
       ...[
         'systemd-nspawn',
         '--quiet',
         '--register=no',
         '--keep-unit',
-        '--console=passive',
+        '--console=read-only',
         '--resolv-conf=off',
       ],
       ...[
