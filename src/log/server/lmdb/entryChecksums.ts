@@ -1,6 +1,6 @@
 import type { Database } from 'lmdb';
 import type { Entry } from '../../../core/chain.ts';
-import { crc32c } from '../../../core/codec/common.ts';
+import { crc32c, toDataView } from '../../../core/codec/common.ts';
 import type { Position } from '../../../core/ids.ts';
 
 const KEY_BYTES = 16;
@@ -8,11 +8,20 @@ const KEY_BYTES = 16;
 const SLOTS = 64;
 const AT = { slots: KEY_BYTES, crc: KEY_BYTES + 4 * SLOTS, end: KEY_BYTES + 4 * SLOTS + 4 } as const;
 
+const sharedKey = Buffer.alloc(KEY_BYTES);
+/** A `DataView` writes a bigint several times faster than a `Buffer` does. */
+const sharedView = toDataView(sharedKey);
+
+/** Returns an entry's key in a buffer that the next call overwrites. LMDB copies a key before it returns. */
+export function borrowEntryKey(copy: number, position: Position): Buffer {
+  sharedView.setUint32(0, copy / 2 ** 32);
+  sharedView.setUint32(4, copy);
+  sharedView.setBigUint64(8, position);
+  return sharedKey;
+}
+
 export function entryKey(copy: number, position: Position): Buffer {
-  const key = Buffer.allocUnsafe(KEY_BYTES);
-  key.writeBigUInt64BE(BigInt(copy), 0);
-  key.writeBigUInt64BE(position, 8);
-  return key;
+  return Buffer.from(borrowEntryKey(copy, position));
 }
 
 /**
@@ -58,10 +67,9 @@ export class EntryChecksums {
       this.#lastChanged = this.#changed.get(name) ?? this.#read(blockKey);
       this.#changed.set(name, this.#lastChanged);
     }
-    this.#lastChanged.writeInt32BE(
-      ~value.readInt32BE(0),
-      AT.slots + 4 * (key.readUInt8(KEY_BYTES - 1) % SLOTS),
-    );
+    // This runs for every entry, and the methods of `Buffer` would cost more than the work.
+    const slot = AT.slots + 4 * ((key[KEY_BYTES - 1] as number) % SLOTS);
+    for (let at = 0; at < 4; at += 1) this.#lastChanged[slot + at] = ~(value[at] as number);
   }
 
   flush(): Promise<boolean>[] {
@@ -101,5 +109,5 @@ function toBlockStart(position: Position): Position {
 
 function isInBlock(key: Buffer, block: Buffer): boolean {
   for (let at = 0; at < KEY_BYTES - 1; at += 1) if (key[at] !== block[at]) return false;
-  return (key.readUInt8(KEY_BYTES - 1) & -SLOTS) === block[KEY_BYTES - 1];
+  return ((key[KEY_BYTES - 1] as number) & -SLOTS) === block[KEY_BYTES - 1];
 }

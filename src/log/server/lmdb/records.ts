@@ -33,7 +33,7 @@ import {
   type ServerRecord,
   type View,
 } from '../store.ts';
-import { EntryChecksums, entryKey } from './entryChecksums.ts';
+import { borrowEntryKey, EntryChecksums, entryKey } from './entryChecksums.ts';
 
 export { entryKey };
 
@@ -102,7 +102,7 @@ export class LmdbView implements View {
   }
 
   entry(copy: number, position: Position): Entry | undefined {
-    const stored = this.databases.entries.getBinary(entryKey(copy, position));
+    const stored = this.databases.entries.getBinary(borrowEntryKey(copy, position));
     const entry = stored && decodeEntry(position, stored);
     return entry && this.checksums.belongsTo(copy, entry) ? entry : undefined;
   }

@@ -2,6 +2,7 @@ import type { Room } from '../../../core/logletState.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import type { LogStore, Write } from '../store.ts';
 import type { Backlog } from './backlog.ts';
+import { borrowEntryKey } from './entryChecksums.ts';
 import type { OwnerRecord } from './owner.ts';
 import {
   AFTER_ALL,
@@ -10,7 +11,6 @@ import {
   encodeDescriptor,
   encodeEntry,
   encodeRecord,
-  entryKey,
   type Garbage,
   garbageSchema,
   KEYS,
@@ -106,7 +106,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
 
   #put(write: Write): void {
     if (write.write === 'entry')
-      this.#putEntry(entryKey(write.copy, write.entry.position), encodeEntry(write.entry));
+      this.#putEntry(borrowEntryKey(write.copy, write.entry.position), encodeEntry(write.entry));
     else if (write.write === 'loglet') this.#record(KEYS.loglet(write.record.logletId), write.record);
     else if (write.write === 'server') this.#record(KEYS.server, { format: 1, ...write.record });
     else if (write.write === 'trim') this.#record(KEYS.trim(write.trim.logId), write.trim);
@@ -166,7 +166,7 @@ export class LmdbLogStore extends LmdbView implements LogStore {
   #sweepSome({ copy, from, to }: Garbage): void {
     const end = to - from > BigInt(SWEPT_AT_ONCE) ? from + BigInt(SWEPT_AT_ONCE) : to;
     for (let position = from; position < end; position += 1n)
-      this.#keep(this.databases.entries.remove(entryKey(copy, position)));
+      this.#keep(this.databases.entries.remove(borrowEntryKey(copy, position)));
     for (const removal of this.checksums.remove(copy, from, end)) this.#keep(removal);
     const key = KEYS.garbage(copy);
     // LMDB reuses the pages that a commit frees only after one more commit. Removing the marker separately
