@@ -7,7 +7,7 @@ import { closeRecord, describeLoglet, GENERATION, only, value } from '../../cont
 import type { Rng } from '../../simulation/sim/rng.ts';
 import { type CopyState, expectedEntry, openNode } from './storeReport.ts';
 
-/** What the store has acknowledged after one step of a history. */
+/** The state that the store has acknowledged after one step of a history. */
 export interface Moment {
   readonly copies: Readonly<Record<string, CopyState>>;
   /** The tail of each copy that `data.mdb` is certain to hold by itself. */

@@ -25,7 +25,7 @@ interface LockedStore {
 
 /**
  * Lists the running processes that have read the store, each by its pid in its own container. The caller must
- * not have read it yet: servers in containers often have the same pid, and could not be told apart.
+ * not have read it yet: servers in containers often have the same pid, and would be confused.
  */
 export function listReaders(root: RootDatabase<Buffer, string>): number[] {
   root.readerCheck();

@@ -8,7 +8,7 @@ import { type JournalMark, JournalReader, SECTORS } from './journalFile.ts';
 import { readEpoch, readOwner } from './owner.ts';
 import { type Databases, LmdbView } from './records.ts';
 
-/** What a process that ended without its last checkpoint has left to be added to the LMDB file. */
+/** The changes that the LMDB file lacks, because a process ended without its last checkpoint. */
 export interface Recovered {
   readonly backlog: Backlog;
   /** Why the journal could not be read to its end. */

@@ -20,7 +20,7 @@ import { estimateEntry, estimateNeed, type Need, type Reserve } from './reserve.
 
 const SWEPT_AT_ONCE = 512;
 
-/** What a checkpoint commits besides the writes of a batch. */
+/** The changes that a checkpoint commits besides the writes of a batch. */
 interface JournalChanges {
   readonly backlog?: Backlog;
   readonly owner?: OwnerRecord | undefined;
