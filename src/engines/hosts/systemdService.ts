@@ -58,7 +58,12 @@ export function parseService(unit: string, output: string): Service {
   const user = readProperty(output, 'User');
   const configured = readProperties(output, 'ExecStart').map((command): Invocation => {
     const line = /argv\[\]=(.*?) ; ignore_errors=/.exec(command)?.[1] ?? '';
-    const expanded = line.replace(/\$\{(\w+)\}|\$(\w+)/g, (_, braced, plain) => env[braced ?? plain] ?? '');
+    // A shell may set a variable that the unit does not.
+    const isScript = /^\S*sh -\w*c /.test(line);
+    const expanded = line.replace(
+      /\$\{(\w+)\}|\$(\w+)/g,
+      (reference, braced, plain) => env[braced ?? plain] ?? (isScript ? reference : ''),
+    );
     return { args: splitWords(expanded), env, cwd, ...(user !== '' && { user }) };
   });
   return {

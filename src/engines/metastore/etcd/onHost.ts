@@ -11,6 +11,7 @@ type ReadFile = (path: string) => Promise<string | undefined>;
 
 /** The default of the Debian package. */
 const USUAL_DATA_DIR = '/var/lib/etcd/default';
+const CONTAINER_RUNTIME = /(^|\/)(docker|podman|nerdctl|ctr)$/;
 const WAL_FILE = /^[\da-f]{16}-[\da-f]{16}\.wal$/;
 const SNAP_FILE = /^[\da-f]{16}(-[\da-f]{16}\.snap|\.snap\.db)$/;
 
@@ -52,14 +53,15 @@ async function readLayout(
   service: Service,
   readFile: ReadFile,
 ): Promise<MemberLayout> {
-  const [next, running] = [service.configured, service.running].map((all) => all.find(runsEtcd));
-  const files = new Map<string, Promise<string | undefined>>();
-  const readOnce: ReadFile = (path) =>
-    files.get(path) ?? (files.set(path, readFile(path)).get(path) as Promise<string>);
+  // The paths in the command of a container are not those of the host.
+  const isContainer = service.configured.some(({ args }) => CONTAINER_RUNTIME.test(args[0] ?? ''));
+  const [next, running] = isContainer
+    ? []
+    : [service.configured.find(runsEtcd), service.running.find(runsEtcd)];
   const layouts: MemberLayout[] = [];
   for (const invocation of [next, running]) {
     if (invocation === undefined) continue;
-    const settings = await readSettings(member, invocation, readOnce);
+    const settings = await readSettings(member, invocation, readFile);
     if (invocation === (next ?? running)) assertFits(member, settings);
     const layout = findLayout(member, invocation, settings);
     if (layout !== undefined) layouts.push(layout);
@@ -76,10 +78,9 @@ async function readLayout(
 function runsEtcd({ args, env }: Invocation): boolean {
   // A container's image may supply the program, and leave only flags or variables.
   if (args.length === 0) return Object.keys(env).some((name) => name.startsWith('ETCD_'));
-  return (
-    args.some((word) => posix.basename(word) === 'etcd' && !word.startsWith('-')) ||
-    args[0]?.startsWith('--') === true
-  );
+  if (args[0]?.startsWith('--')) return true;
+  // A word after a flag is its value, such as a directory named etcd.
+  return args.some((word, at) => /^(?!-)(.*\/)?etcd$/.test(word) && !args[at - 1]?.startsWith('--'));
 }
 
 type Settings = (name: string) => string | undefined;

@@ -52,6 +52,15 @@ describe('the settings of etcd', () => {
     });
   });
 
+  test.each([
+    `/usr/bin/docker run -v /host:/inside image etcd --data-dir /inside ${PEER}`,
+    `/bin/sh -c exec etcd --data-dir /data/$(hostname)/$SLOT ${PEER}`,
+    `/bin/sh -c exec etcd --data-dir /data/$SLOT ${PEER}`,
+    '/opt/start.sh --data-dir /var/lib/etcd',
+  ])('are not guessed from %s', async (command) => {
+    await expect(read([execStart(command)])).rejects.toThrow("set the member's `dataDir`");
+  });
+
   test('are refused if the package is installed but not set up', async () => {
     const lines = [
       execStart('/usr/bin/etcd $DAEMON_ARGS'),
