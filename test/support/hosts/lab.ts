@@ -136,7 +136,7 @@ export class Lab {
       ].join('\n'),
       // Start-up files that print something are common, and must not confuse a driver.
       '/home/ops/.bashrc': '[ "$BASH_EXECUTION_STRING" != sh ] || echo "Welcome. ActiveState=inactive"\n',
-      '/etc/systemd/system/ssh.service': `[Service]\nType=notify\nExecStart=${REMOTE_BIN}/sshd -D -e -f /etc/ssh/sshd_config\nKillMode=mixed\n`,
+      '/etc/systemd/system/ssh.service': `[Service]\nType=notify\nExecStart=${REMOTE_BIN}/sshd -D -e -f /etc/ssh/sshd_config\nKillMode=process\n`,
       '/etc/systemd/system/multi-user.target.d/ssh.conf': '[Unit]\nWants=ssh.service\n',
     };
     for (const [path, content] of Object.entries(files)) await host.write(path, content);
