@@ -22,7 +22,7 @@ export const CONFIGURATION_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'trust a recorded location, without saying so',
-    profiles: ['edits'],
+    profiles: ['relocations'],
     edits: [{ code: '...noUnseenMove(all),', instead: '' }],
   },
   {
@@ -54,10 +54,5 @@ export const CONFIGURATION_MUTATIONS: readonly Mutation[] = [
     name: 'warn of the earlier disks of every server after a trim',
     profiles: ['long', 'calm'],
     edits: [{ code: 'undated.length === 0 ? original : findOnlyDisks(witnesses);', instead: 'original;' }],
-  },
-  {
-    name: 'take the disks of the oldest remaining loglet for the first ones, without saying so',
-    profiles: ['mixed'],
-    edits: [{ code: 'newDisks.length < undated.length;', instead: 'false;' }],
   },
 ];

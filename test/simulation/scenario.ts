@@ -141,6 +141,8 @@ export interface Scenario {
    * and the disaster (`edits/history.ts`).
    */
   readonly editedSteps: number;
+  /** Each of those steps moves a member of the last loglet to another zone, and then fails the log over. */
+  readonly relocations: boolean;
 }
 
 /**
@@ -226,6 +228,7 @@ export function scenarioOf(
     ensemble: false,
     mixedSteps: 0,
     editedSteps: 0,
+    relocations: false,
     chores: rng.between(0, profile.changes?.chores ?? 0),
   };
   return without({ ...scenario, ...profile.aim?.(scenario, rng) }, off);

@@ -9,7 +9,7 @@ import type { Rng } from '../sim/rng.ts';
 import type { World } from '../sim/world.ts';
 import { expected, pause } from '../workload.ts';
 import { type EditedLog, loseWholeLog, planForDisasters } from './disasters.ts';
-import { changePolicy, editConfiguration, replaceDisk } from './operator.ts';
+import { changePolicy, editConfiguration, relocate, replaceDisk } from './operator.ts';
 
 type Step = (cluster: MixedCluster) => Promise<void>;
 
@@ -21,12 +21,14 @@ export async function liveThroughEdits(world: World): Promise<RunRecord> {
   const rng = world.rng('edits');
   const logs: EditedLog[] = [];
   const unused = [...world.logIds];
-  changePolicy(world, rng);
+  const { relocations } = world.scenario;
+  if (!relocations) changePolicy(world, rng);
   for (let n = 0; n < world.scenario.editedSteps; n += 1) {
     const logId = logs.length === 0 || rng.chance(0.25) ? unused.shift() : undefined;
     if (logId !== undefined) logs.push(...(await create(world, logId, rng)));
-    else if (logs.length > 0) await rng.pick(STEPS)(rng.pick(logs).cluster);
-    while (rng.chance(0.35)) await editConfiguration(world, rng);
+    else if (logs.length > 0)
+      await rng.pick(relocations ? [relocateAndFailOver] : STEPS)(rng.pick(logs).cluster);
+    while (!relocations && rng.chance(0.35)) await editConfiguration(world, rng);
   }
   if (logs.length > 0) {
     await planForDisasters(world, logs, rng);
@@ -90,6 +92,15 @@ async function failOver(cluster: MixedCluster): Promise<void> {
   const { rng } = cluster;
   const members = lastSegment(cluster.chain()).nodeset.map(({ serverId }) => serverId);
   await cluster.setDown(rng.some(members, rng.between(1, Math.max(1, members.length - 1))));
+  await move(cluster);
+}
+
+async function relocateAndFailOver(cluster: MixedCluster): Promise<void> {
+  const { world, rng } = cluster;
+  const { nodeset } = lastSegment(cluster.chain());
+  const [down, moved] = rng.some(nodeset, 2).map(({ serverId }) => serverId);
+  if (moved !== undefined && world.configured.has(moved)) relocate(world, rng, moved);
+  await cluster.setDown(down === undefined ? [] : [down]);
   await move(cluster);
 }
 

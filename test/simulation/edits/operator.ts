@@ -49,8 +49,8 @@ async function rename(world: World, rng: Rng): Promise<void> {
 }
 
 /** The configuration and the server each have a location, and the operator may change only one of them. */
-function relocate(world: World, rng: Rng): void {
-  const [id, before] = rng.pick([...world.configured]);
+export function relocate(world: World, rng: Rng, id = rng.pick([...world.configured.keys()])): void {
+  const before = world.configured.get(id) ?? '';
   const location = drawLocation(world, rng);
   const where = rng.pick(['both', 'both', 'the configuration', 'the server'] as const);
   tell(world, `${id} is relocated to ${location}, in ${where}`);

@@ -18,7 +18,7 @@ import { isWarnedOf } from '../oracle/missingLog.ts';
 import { findExcuse, findOmitted, type ProvenPlan } from '../oracle/provenLoss.ts';
 import { CLUSTER, type Disk, has, LOG, type Servers, type State, ZONES } from './model.ts';
 
-/** What the operator does to the lost servers in the configuration. */
+/** The operator's possible edits to the lost servers in the configuration. */
 const EDITS = ['kept', 'moved to one zone', 'renamed', 'removed'] as const;
 
 /** The MetaStore is lost. The servers in `struck` are all unreachable, or all have a new disk. */
