@@ -102,7 +102,7 @@ async function run(
   const nextRules = durability === undefined ? cluster.policy.nextRules : rulesFor(cluster, durability);
   const ctx = logContext({ ...cluster, policy: { ...cluster.policy, nextRules } }, plan.logId);
   const result = await reconfigure(ctx, request);
-  // Earlier releases did not record their logs. A trim has already told every store.
+  // Earlier releases did not record their logs. A trim has already recorded the log on every store.
   const { trimPoint, frozen, clusterId } = result.chain;
   if (trimPoint === 0n && frozen !== true)
     await recordLog(cluster.logServers, plan.logId, (await probeServers(ctx, clusterId)).candidates);

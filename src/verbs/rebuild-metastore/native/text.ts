@@ -52,8 +52,8 @@ export function rebuildLines(plan: RebuildPlan, isVerbose = false): string[] {
 
 function missingText({ missingLogs = [], servers }: RebuildPlan): string[] {
   if (missingLogs.length === 0) return [];
-  const silent = servers.flatMap(({ id, state }) => (state === 'silent' ? id : []));
-  const remedy = silent.length > 0 ? ` Bring back ${names(silent)}, and plan again.` : '';
+  const unreachable = servers.flatMap(({ id, state }) => (state === 'silent' ? id : []));
+  const remedy = unreachable.length > 0 ? ` Bring back ${names(unreachable)}, and plan again.` : '';
   const lines = missingLogs.map(({ logId, recordedBy }) => ({
     logId,
     text: `MISSING. Its name is recorded on ${names(recordedBy)}, but no reachable server holds its entries.${remedy}`,
