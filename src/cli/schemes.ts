@@ -21,7 +21,7 @@ const SERVER: Kind = {
   accepts: (value) => /^(https?:\/\/|unix:)/i.test(value),
 };
 
-/** The flags whose placeholder does not tell which schemes they take. */
+/** The flags whose placeholder does not show which schemes they take. */
 const FLAGS: Readonly<Record<string, Kind>> = {
   '--from-metastore': METASTORE,
   '--into': METASTORE,

@@ -45,7 +45,7 @@ async function askAboutPeers(
   );
 }
 
-/** The incarnation tells a server from another process that runs on a copy of its disk. */
+/** The incarnation distinguishes a server from another process that runs on a copy of its disk. */
 function judgeProbe(expected: ServerStatus, probed: ProbedPeer | undefined): PathProblem | undefined {
   if (probed === undefined) return 'unreachable';
   if (probed.outcome !== 'reached') return probed.outcome;

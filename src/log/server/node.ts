@@ -43,6 +43,8 @@ export interface NodeOptions {
   readonly random: Random;
   /** Looks up another server. It is called on every use, so that a changed address takes effect. */
   readonly connect: (serverId: ServerId) => LogServer | undefined;
+  /** Resolves once `connect` reflects the current configuration. */
+  readonly reloadPeers?: () => Promise<void>;
   readonly software: string;
   readonly appendTimeoutMs?: number;
   readonly queueBytes?: number;
@@ -106,9 +108,12 @@ export class LogServerNode extends MachineServer implements LogServer {
   }
 
   /** A peer gets as much time as a sequencer would give it, so that a slow peer is not reported as lost. */
-  probePeers(serverIds: readonly ServerId[]): Promise<ProbedPeer[]> {
+  async probePeers(serverIds: readonly ServerId[]): Promise<ProbedPeer[]> {
+    await this.#options.reloadPeers?.();
     const { connect, clock, appendTimeoutMs: timeoutMs = APPEND_TIMEOUT_MS } = this.#options;
-    return Promise.all([...new Set(serverIds)].map((id) => probePeer(id, connect(id), { clock, timeoutMs })));
+    return await Promise.all(
+      [...new Set(serverIds)].map((id) => probePeer(id, connect(id), { clock, timeoutMs })),
+    );
   }
 
   override async retire(...args: Parameters<LogServer['retire']>): Promise<Answer<ServerStatus>> {

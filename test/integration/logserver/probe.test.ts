@@ -31,6 +31,16 @@ it('reports for each peer whether entries could be stored there, and writes noth
   expect(await metric('s2', 'writes_total')).toEqual(writes);
 });
 
+it('probes the addresses of the current configuration, even if it has not used them yet', async () => {
+  const s2 = await cluster.start('s2');
+  let peer: HttpLogServer | undefined;
+  const reloadPeers = async () => {
+    peer = await Promise.resolve(s2);
+  };
+  const s1 = await cluster.start('s1', { connect: () => peer, reloadPeers });
+  expect(await s1.probePeers([s2.serverId])).toMatchObject([{ outcome: 'reached' }]);
+});
+
 it.each([
   ['monitor', 'denied'],
   ['operate', 'reached'],

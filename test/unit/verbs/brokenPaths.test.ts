@@ -29,7 +29,7 @@ function failing(server: LogServer, error: Error, calls?: readonly string[]): Lo
 const failure = (kind: PortFailure) => new PortError(kind, { subject: 'call', message: 'it failed' });
 const NOT_OFFERED = new NotOffered({ subject: 'call', message: 'it is too old' });
 
-/** What a server finds at the address of a peer, and how `assess` describes that. */
+/** The faults at the address of a peer, keyed by how `assess` describes them. */
 const FAULTS: Record<string, (peer: LogServer, cluster: TestCluster) => LogServer | undefined> = {
   'has no address for': () => undefined,
   'cannot reach': (peer) => failing(peer, failure('unavailable')),
@@ -103,7 +103,7 @@ describe('a sequencer that cannot reach its members', () => {
 });
 
 describe('a server that cannot probe its peers', () => {
-  it('is asked which peers answer it, if its release can tell that', async () => {
+  it('is asked which peers answer it, if its release can report that', async () => {
     const { cluster } = await start(ALL);
     const ops = withFailingCalls(cluster, NOT_OFFERED, ['probePeers']);
     expect(await assess(ops)).toMatchObject({ verdict: 'ok', logs: [{ writable: true }] });

@@ -37,7 +37,7 @@ async function start({ isRecorded }: { readonly isRecorded: boolean }) {
 
 const flat = (text: string): string => text.replaceAll(/\s+/g, ' ');
 
-it('names a log whose servers are all lost, also after every advised command', async () => {
+it('names a log whose servers are all lost, even after every advised command', async () => {
   const { cluster, ops } = await start({ isRecorded: true });
   for (const id of LOST) wipe(cluster, id);
   await followAdvice(ops);

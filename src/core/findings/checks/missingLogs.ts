@@ -39,7 +39,7 @@ const namedLogMissing: Check = (state) => {
           `${message} ${listed(unheard)} may hold more of it, ` +
           `so do not wipe ${inflect(unheard.length, 'it', 'them')}.${others}`,
       };
-    const anew =
+    const replacement =
       trimPoint > 0n
         ? 'Use a different name for a replacement log, because positions of this log have already been assigned.'
         : `To give it up and start it again, empty, run \`${nextCommand('log create', logId, '--accept-loss', logId)}\`.`;
@@ -49,7 +49,7 @@ const namedLogMissing: Check = (state) => {
       next: null,
       message:
         `${message} If an old disk of its servers survives, ` +
-        `start that server on it again. ${anew}${others}`,
+        `start that server on it again. ${replacement}${others}`,
     };
   });
 };
