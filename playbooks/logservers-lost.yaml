@@ -51,6 +51,16 @@ steps:
     ifItFails: Nothing was changed. Run the playbook again and move the logs.
     undo: There is nothing to undo.
   - do: run
+    id: complete
+    phase: recovery
+    title: Complete the short copies
+    when: { finding: COPY_SHORT }
+    why: A seal that relies on a copy without all acknowledged entries would end the log too early.
+    command: verify --apply
+    verify: { not: { finding: COPY_SHORT } }
+    ifItFails: No entry is lost. `vlog-dr assess` says which server to stop before the log is reconfigured.
+    undo: There is nothing to undo, because this step only adds missing entries.
+  - do: run
     id: move
     phase: recovery
     title: Move the logs to reachable servers

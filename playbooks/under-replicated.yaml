@@ -6,7 +6,7 @@ severity: warning
 drivers: [native]
 minutes: { least: 2, most: 60 }
 appliesWhen:
-  finding: [SEGMENT_UNDER_REPLICATED, RECOVERY_NOT_VERIFIED]
+  finding: [SEGMENT_UNDER_REPLICATED, COPY_SHORT, RECOVERY_NOT_VERIFIED]
   metaStore: [ok, degraded]
   writable: true
   not: { finding: [METASTORE_STALE, FORK, CONTRADICTION, SEGMENT_LOST, SEGMENT_UNREADABLE] }
@@ -39,7 +39,7 @@ steps:
       A copy of a last loglet that lacks acknowledged entries is completed. Then every copy of every entry is read. If nothing
       is lost, trimming and collection are allowed again.
     command: verify --apply
-    verify: { not: { finding: RECOVERY_NOT_VERIFIED } }
+    verify: { not: { finding: [RECOVERY_NOT_VERIFIED, COPY_SHORT] } }
     ifItFails: Nothing is deleted until the check passes. The output lists the affected positions and servers.
     undo: There is nothing to undo. This step only adds missing entries, reads, and allows trimming again.
   - do: run

@@ -1,4 +1,5 @@
 import { grouped } from '../core/compare.ts';
+import { NOT_EXAMINED } from '../core/findings/lastLoglet.ts';
 import { isEnsemble } from '../core/logletKinds.ts';
 import type { Assessment } from '../verbs/assess/result.ts';
 import type { Condition } from './format.ts';
@@ -100,8 +101,8 @@ const CHECKS: {
   logs: (wanted, { assessment: { logs } }) =>
     asWanted(wanted === 'some', logs.length > 0, 'The cluster already has logs.', 'The cluster has no logs.'),
 
-  writable: (wanted, { assessment: { logs } }) => {
-    const stuck = logs.filter((log) => !log.writable);
+  writable: (wanted, { assessment }) => {
+    const stuck = assessment.logs.filter((log) => !countsAsWritable(log, assessment));
     const what = stuck.map(({ logId, taking }) => `log ${logId} takes ${taking}`);
     return asWanted(wanted, stuck.length === 0, 'All logs take appends.', `No appends: ${what.join(', ')}.`);
   },
@@ -182,7 +183,7 @@ const CHECKS: {
   appendsTo: ({ kind, logs }, { assessment, answers }) =>
     filledAll(logs, answers).flatMap((id) => {
       const log = assessment.logs.find(({ logId }) => logId === id);
-      if (log?.writable !== true) return `Log ${id} takes no appends.`;
+      if (log === undefined || !countsAsWritable(log, assessment)) return `Log ${id} takes no appends.`;
       const actual = log.segments.at(-1)?.kind ?? 'native';
       return unless(actual === kind, `The last loglet of log ${id} is of kind ${actual}.`);
     }),
@@ -280,4 +281,11 @@ export function placeholdersIn(text: string): string[] {
 
 function filledAll(texts: readonly string[], answers: ReadonlyMap<string, AnswerValue>): string[] {
   return texts.flatMap((text) => filled(text, answers).split(',')).filter((one) => one !== '');
+}
+
+/** Servers of the first two releases cannot probe their peers. That must not stop a playbook. */
+function countsAsWritable(log: Assessment['logs'][number], { cluster, findings }: Assessment): boolean {
+  if (log.writable) return true;
+  const isTooOld = findings.some(({ code, severity }) => code === 'LOG_NOT_EXAMINED' && severity === 'info');
+  return cluster.engine === 'native' && log.taking === NOT_EXAMINED && isTooOld;
 }

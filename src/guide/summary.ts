@@ -75,6 +75,12 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
     'The backup repository that a log requires is unavailable, so the log cannot be reconfigured.',
     'Do not create a new repository in its place yet.',
   ],
+  COPY_SHORT: ['A server lacks acknowledged entries of a log.', 'Do not reconfigure the log yet.'],
+  SEQUENCER_CUT_OFF: [
+    'A sequencer cannot reach members of its loglet, although they are running.',
+    'Do not declare them lost.',
+  ],
+  LOGS_MAY_BE_MISSING: ['Whole logs may be missing.', 'Do not discard any old disk.'],
   LOG_STUCK_SEALED: ['A reconfiguration was interrupted: the log is sealed and has no successor.'],
   LOG_NOT_ACTIVATED: ['A reconfiguration was interrupted: the new loglet is not activated.'],
   LOG_NOT_WRITABLE: [
@@ -149,7 +155,7 @@ const TOLD: Readonly<Record<FindingCode, readonly [wrong: string, doNot?: string
   ],
   REPLICATION_TOO_LOW: ['The cluster keeps fewer copies than it is configured for.'],
   PARTITION_SNAPSHOTS_UNCHECKED: ['The partition snapshots could not be examined.'],
-  LOG_NOT_EXAMINED: ['A log uses a kind of loglet that cannot be examined.'],
+  LOG_NOT_EXAMINED: ['A log could not be examined.'],
   ADDRESS_OUTDATED: ['The configuration lists an address that is no longer used by any node.'],
   CLUSTER_REPLACED: [
     'A standby was promoted in place of this cluster.',

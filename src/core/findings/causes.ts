@@ -99,7 +99,7 @@ export function commandFor(finding: Finding): NextCommand | null {
 }
 
 export function playbookFor({ code, playbook }: Finding): string | null {
-  return playbook === undefined ? (EXPLAINED[code].playbook ?? null) : playbook;
+  return playbook ?? EXPLAINED[code].playbook ?? null;
 }
 
 export function reportFinding(finding: Finding): ReportedFinding {

@@ -14,8 +14,8 @@ export interface Finding extends Subject {
   readonly code: FindingCode;
   /** Overrides the code's default severity. */
   readonly severity?: Severity;
-  /** Overrides the code's default playbook. `null` means that no playbook fits. */
-  readonly playbook?: string | null;
+  /** Overrides the code's default playbook. */
+  readonly playbook?: string;
   /** Overrides the code's default command. `null` means that no command helps. */
   readonly next?: NextCommand | null;
   /** Full sentences that describe the problem and what it means for the data. */
@@ -161,6 +161,16 @@ const CODES = {
       `The repository that ${logs} require is unavailable, so they cannot be reconfigured. ` +
       'Bring it back. If it is permanently lost, release the logs from this requirement.',
   },
+  // Listed before all findings that a reconfiguration fixes, because its seal may rely on the short copy.
+  COPY_SHORT: {
+    severity: 'warning',
+    playbook: 'under-replicated',
+    next: nextCommand('verify', '--apply'),
+    many: ({ logs, servers }) =>
+      `${servers} lack acknowledged entries of ${logs}, and are not catching up. ` +
+      'Complete these copies before you reconfigure the logs.',
+  },
+  SEQUENCER_CUT_OFF: { severity: 'critical' },
   LOG_STUCK_SEALED: {
     severity: 'critical',
     playbook: 'log-stuck',
@@ -313,6 +323,7 @@ const CODES = {
     next: nextCommand('repair'),
     many: ({ logs }) => `Segments of ${logs} have fewer complete copies than they should.`,
   },
+  LOGS_MAY_BE_MISSING: { severity: 'warning' },
   REPLICATION_TOO_LOW: { severity: 'warning' },
   RECOVERY_NOT_VERIFIED: {
     severity: 'warning',

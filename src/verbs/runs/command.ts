@@ -7,6 +7,7 @@ import type { SavedPlan } from '../../plans/file.ts';
 import { applyPlan, type PlanApp, resumeRun } from '../../plans/flow.ts';
 import { runSummarySchema, type StepReport, stepReportSchema } from '../../plans/runs/journal.ts';
 import { listSteps } from '../../plans/runs/store.ts';
+import { withTarget } from '../../plans/target.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../savedPlans.ts';
 
 /** `runs list`: lists the runs that were applied to this cluster from this machine, oldest first. */
@@ -68,8 +69,12 @@ export async function describeRunPlan({ out }: PlanApp, runId: string, planJson:
   }
 }
 
-export async function describeSavedPlan({ plan, earlier }: SavedPlan<AnyPlan>, out: Output): Promise<string> {
-  const text = (await loadKind(plan)).text(plan, out);
+export async function describeSavedPlan(
+  { plan, targetMetaStore, earlier }: SavedPlan<AnyPlan>,
+  out: Output,
+): Promise<string> {
+  const own = (await loadKind(plan)).text(plan, out);
+  const text = targetMetaStore === undefined ? own : withTarget(own, targetMetaStore);
   return earlier?.obsolete === undefined
     ? text
     : `${text}\n\nThis plan can no longer be applied. ${earlier.obsolete.reason}`;

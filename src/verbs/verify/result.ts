@@ -101,6 +101,8 @@ const WEIGHS: Readonly<Partial<Record<FindingCode, VerifyProblem['weighs']>>> = 
   LOGLET_UNSEALABLE: 'risk',
   SEGMENT_UNREADABLE: 'risk',
   SEGMENT_UNDER_REPLICATED: 'risk',
+  COPY_SHORT: 'risk',
+  LOGS_MAY_BE_MISSING: 'note',
   GIVEN_UP_SERVED: 'risk',
   SERVER_UNREACHABLE: 'risk',
   SERVER_WAITING: 'risk',

@@ -57,10 +57,18 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   SEGMENT_UNREADABLE:
     'Only unreachable servers may have some positions, or a whole log. Do not wipe those servers.',
   WRONG_REPOSITORY: 'The repository that a log requires is missing, so the log cannot be reconfigured.',
+  COPY_SHORT:
+    'A copy of the last loglet lacks acknowledged entries, and does not catch up. ' +
+    'The finding is critical if a seal could lose those entries.',
+  SEQUENCER_CUT_OFF:
+    'A sequencer cannot reach members that are running. Correct the `--peers` file or the network. ' +
+    'The finding is a warning if the sequencer still reaches a commit quorum.',
+  LOGS_MAY_BE_MISSING:
+    'The MetaStore may not list every log, and whole logs could have been on unreachable or replaced disks. ' +
+    'After a rebuild, the finding remains as a note.',
   LOG_STUCK_SEALED: 'The last loglet is sealed and has no successor. No entry is lost.',
   LOG_NOT_ACTIVATED: 'A new loglet was installed but not activated. No entry is lost.',
-  LOG_NOT_WRITABLE:
-    'Too few servers of the last loglet are available to accept appends, or its sequencer cannot reach them. In the second case, correct the `--peers` file or the network.',
+  LOG_NOT_WRITABLE: 'Too few servers of the last loglet are available to accept appends.',
   PARTITION_BROKEN: 'Restate: a partition has stopped on a node.',
   SEGMENTS_WITHHELD:
     'Restate: an interrupted restore point is blocking new segments. Run `vlog-dr restore-point release`.',
@@ -93,7 +101,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
     'Restate: the newest snapshot of a partition is absent, incomplete, ' +
     'or older than the trim point of its log. Run `vlog-dr repair`.',
   REPLICATION_TOO_LOW:
-    'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`, or correct the `--peers` file if a sequencer cannot reach a member. ' +
+    'New entries get fewer copies than configured. On a native cluster, run `vlog-dr reconfigure LOG`. ' +
     "On Restate, the measure is the nodes' `default-replication`; " +
     'run `vlog-dr repair --replication COPIES`.',
   PARTITION_SNAPSHOTS_UNCHECKED:
@@ -102,7 +110,6 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   LOG_NOT_EXAMINED:
     'A sequencer could not be asked whether it reaches its members, so it is unknown whether appends succeed. ' +
     'This is a warning unless its server only runs an earlier release. ' +
-    'Or whole logs may be missing, because the MetaStore was lost and some disks cannot be examined. ' +
     'On Restate: a log uses a loglet that is not replicated, such as the local one. ' +
     'vlog-dr cannot examine or recover its records.',
   NODES_MOVED:
@@ -138,8 +145,7 @@ const MEANINGS: Readonly<Record<FindingCode, string>> = {
   WRONG_CLUSTER:
     'A server at a configured address belongs to a different cluster. ' +
     'No plan is applied to a native cluster until that is corrected.',
-  SEGMENT_UNDER_REPLICATED:
-    'A segment has too few complete copies. If a copy of the last loglet lacks acknowledged entries and does not catch up, `vlog-dr verify --apply` completes it. The finding is critical if a seal could lose those entries.',
+  SEGMENT_UNDER_REPLICATED: 'A segment has too few complete copies.',
   RECOVERY_NOT_VERIFIED: 'A rebuilt log has not been read back yet. Trimming is disabled until then.',
   REGISTER_FILLING:
     "A log's chain takes more than half of the size that the MetaStore accepts. " +

@@ -79,8 +79,8 @@ it('lists the worst finding first and the next command last when the MetaStore i
                1.
       WARN     SEGMENT_UNDER_REPLICATED: Segment 0 of log 1 has fewer complete
                copies than it should.
-      WARN     LOG_NOT_EXAMINED: Whole logs may be missing from this report, if they
-               were stored only on s2. The MetaStore cannot rule that out now.
+      WARN     LOGS_MAY_BE_MISSING: Whole logs may be missing from this report, if
+               they were stored only on s2. The MetaStore cannot rule that out now.
                Compare the logs in this report with those that your applications
                use.
 

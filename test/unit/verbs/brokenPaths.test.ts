@@ -4,6 +4,8 @@ import type { Durability } from '../../../src/core/durability.ts';
 import { NotOffered, PortError, type PortFailure } from '../../../src/core/errors.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { type Cluster, requireRegister } from '../../../src/engines/native/cluster.ts';
+import { NO_ANSWERS } from '../../../src/guide/choose.ts';
+import { holds } from '../../../src/guide/conditions.ts';
 import { openLoglet } from '../../../src/log/loglets/kinds.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { assess } from '../../../src/verbs/assess/native/assess.ts';
@@ -65,6 +67,7 @@ describe('a sequencer that cannot reach its members', () => {
     const assessment = await assess(ops);
     expect(assessment).toMatchObject({ verdict: 'attention', next: null, logs: [{ writable: false }] });
     expect(assessment.findings[0]).toMatchObject({
+      code: 'SEQUENCER_CUT_OFF',
       severity: 'critical',
       servers: [others[0]],
       message: expect.stringContaining(`${sequencer} ${fault} ${others[0]}`),
@@ -119,6 +122,7 @@ describe('a server that cannot probe its peers', () => {
     const assessment = await assess(withFailingCalls(cluster, error, ['probePeers', 'reachPeers']));
     expect(assessment).toMatchObject({ verdict, logs: [{ taking: 'not examined' }] });
     expect(assessment.findings.map(({ code }) => code)).toContain('LOG_NOT_EXAMINED');
+    expect(holds({ writable: true }, { assessment, ...NO_ANSWERS })).toBe(verdict === 'ok');
     expect(assessText(assessment)).not.toMatch(/takes (no )?appends/);
   });
 });

@@ -47,6 +47,7 @@ describe('a member of the last loglet that was put back from an older disk', () 
   ])('is reported by assess and verify under %j', async (durability, severity) => {
     const { ops, short } = await withOlderDisk(durability);
     const finding = {
+      code: 'COPY_SHORT',
       severity,
       servers: [short.serverId],
       message: expect.stringContaining('lacks the acknowledged entries 2 to 4'),

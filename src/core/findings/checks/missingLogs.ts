@@ -59,8 +59,7 @@ const unnamedLogMissing: Check = (state) => {
   const missing = findMissingLogs(state.observation);
   if (!missing.mayBeUnnamed || listNamed(state).length > 0 || hasOnlyDamagedRegisters(state)) return [];
   return {
-    code: 'LOG_NOT_EXAMINED',
-    severity: 'warning',
+    code: 'LOGS_MAY_BE_MISSING',
     serverIds: [...missing.unheard, ...missing.newDisks].sort(),
     message:
       `${describeUnnamed(missing, 'Whole logs')} The MetaStore cannot rule that out now. ` +
@@ -88,7 +87,8 @@ const logMissingSinceRebuild: Check = (state) => {
   const newDisks = listDisksLostByRebuild(state, missing.newDisks);
   if (newDisks.length === 0) return [];
   return {
-    code: 'LOG_NOT_EXAMINED',
+    code: 'LOGS_MAY_BE_MISSING',
+    severity: 'info',
     serverIds: newDisks,
     message:
       `${describeUnnamed({ unheard: [], newDisks }, 'Whole logs')} ` +

@@ -52,17 +52,16 @@ function select({ logs }: ClusterState, matches: (last: LastLoglet) => boolean) 
   };
 }
 
-/** A reconfiguration chooses servers by what this machine reaches, so it may well choose the same ones. */
-const NO_COMMAND = { next: null, playbook: null } as const;
-
-/** Reports logs whose members are running, but are out of the reach of their sequencer. */
+/**
+ * Reports logs whose members are running, but are out of the reach of their sequencer. No command is proposed:
+ * a reconfiguration chooses servers by what this machine reaches, so it may well choose the same ones.
+ */
 const cutOff: Check = (state) => {
   const { count, logs, about, broken } = select(state, ({ taking }) => taking === CUT_OFF);
   if (count === 0) return [];
   return {
-    code: 'LOG_NOT_WRITABLE',
+    code: 'SEQUENCER_CUT_OFF',
     ...about,
-    ...NO_COMMAND,
     serverIds: targets(broken),
     message:
       `${capital(logs)} ${inflect(count, 'takes', 'take')} no appends, although enough servers are running: ` +
@@ -81,9 +80,9 @@ const pathBroken: Check = (state) => {
     ? `New entries of ${logs} cannot be stored on every member`
     : `The stripes of ${logs} cannot compare their tails, so readers may not see new entries`;
   return {
-    code: 'REPLICATION_TOO_LOW',
+    code: 'SEQUENCER_CUT_OFF',
+    severity: 'warning',
     ...about,
-    ...NO_COMMAND,
     serverIds: targets(broken),
     message: `${effect}: ${describePaths(broken)}`,
   };

@@ -9,8 +9,6 @@ import { type LastLoglet, mayTakeAppends } from '../lastLoglet.ts';
 import { hasEnded, knownCommitted, planRefill, type ShortCopy } from '../shortCopies.ts';
 import { eachLog } from './each.ts';
 
-const CODE = 'SEGMENT_UNDER_REPLICATED';
-
 /** Reports each open copy of a last loglet that lacks acknowledged entries and does not catch up. */
 const copyShort = eachLog((log) => {
   const { logId, last, short = [] } = log;
@@ -24,7 +22,8 @@ const copyShort = eachLog((log) => {
     const { serverId, state } = one.copy;
     const { advice, next } = adviseRefill(log, last, one, isCritical);
     return {
-      code: CODE,
+      // A copy that a reconfiguration will complete needs no step of its own.
+      code: next?.verb === 'reconfigure' ? 'SEGMENT_UNDER_REPLICATED' : 'COPY_SHORT',
       ...(isCritical && { severity: 'critical' }),
       logletId: last.info.logletId,
       serverIds: [serverId],
@@ -89,7 +88,7 @@ const copyAbsent = eachLog(({ logId, register, last }, state) => {
   const absent = last.missing.filter((id) => answersWithout(state, id, last));
   if (absent.length === 0) return [];
   return {
-    code: CODE,
+    code: 'SEGMENT_UNDER_REPLICATED',
     logletId: last.info.logletId,
     serverIds: absent,
     next: nextCommand('reconfigure', logId),

@@ -129,7 +129,7 @@ function canAdmit(cluster: Cluster, { observation }: ClusterState, { finding }: 
 }
 
 function canRefill(_: Cluster, state: ClusterState, { finding }: Proposal): boolean {
-  return finding.logletId !== undefined && listRefills(state.logs, runChecks(state)).length > 0;
+  return finding.code === 'COPY_SHORT' && listRefills(state.logs, runChecks(state)).length > 0;
 }
 
 /**

@@ -165,7 +165,7 @@ describe('a log of which only the trim point remains', () => {
     const world = trimmed();
     expect(wrong(world, observing(world, { registerReadable: false }))).toEqual([
       'METASTORE_UNREACHABLE',
-      'LOG_NOT_EXAMINED',
+      'LOGS_MAY_BE_MISSING',
     ]);
     expect(wrong(world, { unreadable: new Map([[LOG, 'not JSON']]) })).toEqual(['REGISTER_UNREADABLE']);
   });
