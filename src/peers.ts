@@ -28,6 +28,7 @@ export class Peers {
   #credentials: () => Credentials = () => ({});
   #assess = () => {};
   #checkedAt = -Infinity;
+  #loading = Promise.resolve();
 
   private constructor(file: string, warn: (message: string) => void) {
     this.#file = file;
@@ -41,12 +42,13 @@ export class Peers {
   static async from(file: string, warn: (message: string) => void): Promise<Peers> {
     const peers = new Peers(file, warn);
     await peers.#load();
-    let loading = Promise.resolve();
     peers.#assess = filesNow(
       [file],
       () => {
         // If the file is currently invalid, keep the previous peers.
-        loading = loading.then(() => peers.#load()).catch((error: unknown) => warn(causeOf(error)));
+        peers.#loading = peers.#loading
+          .then(() => peers.#load())
+          .catch((error: unknown) => warn(causeOf(error)));
       },
       (error) => warn(causeOf(error)),
     );
@@ -62,6 +64,12 @@ export class Peers {
     }
     return this.#peers.get(serverId)?.client;
   };
+
+  /** Resolves once `connect` reflects the file as it is now. `connect` itself never waits for a reload. */
+  async reload(): Promise<void> {
+    this.#assess();
+    await this.#loading;
+  }
 
   async disconnect(): Promise<void> {
     await Promise.all([...this.#peers.values()].map(({ client }) => client.disconnect()));

@@ -51,6 +51,7 @@ export async function serveLogServer(
     serverId: serverId(launch.serverId),
     clusterId: clusterId(launch.clusterId),
     connect: (id) => peers?.connect(id),
+    reloadPeers: async () => await peers?.reload(),
     random: systemRandom(),
     owner: await ownership(),
     warn: context.reporter.warn,

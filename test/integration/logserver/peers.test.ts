@@ -53,6 +53,9 @@ it('picks up changed addresses and new servers from the configuration file', asy
 
   await write({ s1: now.url, s2: added.url });
   await expect.poll(() => ask('s2')).toBe('asked');
+  await write({ s1: now.url, s3: added.url });
+  await peers.reload();
+  expect([await ask('s2'), await ask('s3')]).toEqual([undefined, 'asked']);
   const before = old.asked;
   await ask('s1');
   expect([old.asked, now.asked]).toEqual([before, 1]);
