@@ -40,6 +40,18 @@ steps:
     ifItFails: The log continues in its current loglet. Damage in earlier segments can still be repaired.
     undo: This cannot be undone, but it is harmless. The log continues from the end of the old loglet.
   - do: run
+    id: end-partial
+    phase: recovery
+    title: Move the logs with partial copies to a new loglet
+    when: { finding: RECORDS_DAMAGED }
+    why: A copy that lost its newest entries with a server's journal can be repaired only after its segment has ended.
+    command: reconfigure ${log}
+    each: { of: log, finding: RECORDS_DAMAGED }
+    needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
+    verify: { writable: true }
+    ifItFails: The log continues in its current loglet. Damage in earlier segments can still be repaired.
+    undo: This cannot be undone, but it is harmless. The log continues from the end of the old loglet.
+  - do: run
     id: heal
     phase: recovery
     title: Repair the damaged entries from intact copies

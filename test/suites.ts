@@ -45,6 +45,7 @@ export const SUITES = {
     'integration/operations/advice',
     'integration/operations/clockSkew',
     'integration/operations/keys',
+    'integration/operations/lostJournal',
     'integration/operations/membership',
     'unit/engines/restate/restoreForecast',
   ],

@@ -12,7 +12,13 @@ import type { Descriptor } from './descriptor.ts';
 /** Written on a loglet once its successor is active on a commit quorum: the loglet's end is final. */
 export type CloseRecord = Frozen<z.infer<typeof closeRecordSchema>>;
 /** What one store knows about one loglet. */
-export type LogletState = Frozen<z.infer<typeof logletStateSchema>>;
+export type LogletState = Frozen<z.infer<typeof logletStateSchema>> & {
+  /**
+   * Marks the `known` state of a damaged record in an observation. Everything that it shows is true, but it may
+   * show too little, so it counts toward no quorum.
+   */
+  readonly partial?: true;
+};
 /** A stored record that failed its digest check. It is reported as present, but is not used. */
 export type DamagedRecord = Frozen<z.infer<typeof damagedRecordSchema>>;
 /** What one store knows about one log, regardless of which of the log's loglets it still holds. */

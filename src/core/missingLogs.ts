@@ -105,8 +105,10 @@ function findBlindServers(observation: Observation): Pick<MissingLogs, 'unheard'
   return { unheard: unheard.sort(), newDisks: newDisks.sort() };
 }
 
+/** A partial copy may have lost the only marks that showed its log. */
 function isDamaged({ answer }: ObservedServer): boolean {
-  return answer.kind === 'answered' && answer.damaged.length > 0;
+  if (answer.kind !== 'answered') return false;
+  return answer.damaged.length > 0 || answer.loglets.some((state) => state.partial && !showsLog(state));
 }
 
 /** Whether the MetaStore is unreachable, has lost registers, or holds the result of an unverified rebuild. */

@@ -96,6 +96,8 @@ function isHarmless(descriptor: Descriptor, chain: Chain, reports: readonly Stor
   const { nodeset, durability, nextRules } = descriptor;
   const system = quorumSystem(durability, nodeset);
   const members = reports
+    // A damaged store may hold an activated copy that it cannot list.
+    .filter(({ isDamaged }) => !isDamaged)
     .filter(({ storeId }) => nodeset.some((member) => member.storeId === storeId))
     .map((report) => ({ serverId: report.serverId, copy: findCopy(report, descriptor) }));
   const serversOf = (some: typeof members) => new Set(some.map(({ serverId }) => serverId));

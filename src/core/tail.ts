@@ -162,14 +162,17 @@ export function committedLowerBound(loglet: LogletShape, answers: readonly TailA
  * With separate nodesets, a stripe whose responders are a seal quorum shows that nothing was acknowledged
  * beyond its own largest tail. A stripe whose survivors lag shows nothing: its missing entries below the end
  * are lost, and the entries of the other stripes are kept.
+ *
+ * The entries of `partial` copies are kept too, but those copies count toward no seal quorum.
  */
 export function tailAcceptingLoss(
   { nodeset, durability, start }: LogletShape,
   responders: readonly Pick<TailAnswer, 'serverId' | 'localTail'>[],
+  partial: readonly Pick<TailAnswer, 'serverId' | 'localTail'>[] = [],
 ): Position {
   const answered = new Set(responders.map(({ serverId }) => serverId));
   const stripes = replicaGroups(nodeset).map((group) => ({
-    tail: largestTail(group, start, responders),
+    tail: largestTail(group, start, [...responders, ...partial]),
     isSealable: isSealQuorum(quorumSystem(durability, group.map(withoutStripe)), answered),
   }));
   const bounds = stripes.filter(({ isSealable }) => isSealable).map(({ tail }) => tail);

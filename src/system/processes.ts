@@ -1,6 +1,6 @@
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { access, constants, open, readFile } from 'node:fs/promises';
+import { access, constants, open, readFile, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -53,6 +53,21 @@ export async function isAlive(identity: ProcessIdentity): Promise<boolean> {
   if (identity.host !== hostname()) return true;
   const found = await identifyProcess(identity.pid);
   return found?.startedAt === identity.startedAt;
+}
+
+/** ext4, XFS, Btrfs, ZFS and F2FS, by their `statfs` types on Linux. Only one machine can mount them. */
+const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010];
+
+/**
+ * Like `isAlive`, for a process that works in this directory. If the directory is on a local disk and the
+ * process ran under another kernel, the disk has been moved or the machine restarted, whatever its name is now.
+ */
+export async function isAliveIn(directory: string, identity: ProcessIdentity): Promise<boolean> {
+  if (!(await isAlive(identity))) return false;
+  if (identity.host === hostname() || process.platform !== 'linux') return true;
+  const [bootId] = (await identifySelf()).startedAt.split(':');
+  if (identity.startedAt.startsWith(`${bootId}:`)) return true;
+  return !LOCAL_FILE_SYSTEMS.includes((await statfs(directory)).type);
 }
 
 /**

@@ -42,8 +42,8 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
     profiles: ['mixed'],
     edits: [
       {
-        code: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), known);',
-        instead: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), chain.trimPoint);',
+        code: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers, partial), known);',
+        instead: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers, partial), chain.trimPoint);',
       },
     ],
   },

@@ -271,6 +271,11 @@ export const damagedRecordSchema = z.strictObject({
    * repairs the copy.
    */
   descriptorDigest: digestSchema.exactOptional(),
+  /**
+   * The state of a partial copy, which was open when its store lost its journal. The copy may have had a higher
+   * tail and an activation mark. It is listed as damaged, so that no caller takes it for a member by default.
+   */
+  known: logletStateSchema.exactOptional(),
 });
 
 /** What one store knows about one log, regardless of which of the log's loglets it still holds. */

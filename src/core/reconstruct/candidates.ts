@@ -4,7 +4,7 @@ import { type Coverage, coverage, type NonWitness } from '../coverage.ts';
 import type { NodesetMember } from '../durability.ts';
 import type { ChainEvidence, Copy, ObservedServer } from '../evidence.ts';
 import { compareGenerations } from '../generation.ts';
-import type { ServerId, StoreId } from '../ids.ts';
+import type { Position, ServerId, StoreId } from '../ids.ts';
 import type { RecordedLocations } from '../pastLocations.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../quorum.ts';
 import { committedLowerBound, tailAnswer } from '../tail.ts';
@@ -46,20 +46,30 @@ export function liveMembers(info: LogletInfo): Copy[] {
   return info.copies.filter(
     (copy) =>
       !copy.offline &&
+      copy.state.partial !== true &&
       copy.retired !== true &&
       info.nodeset.some((member) => member.serverId === copy.serverId && member.storeId === copy.storeId),
   );
 }
 
 /**
- * Returns all copies that can serve entries now: those of members, and later copies, which count towards no
- * quorum.
+ * Returns all copies that can serve entries now: those of members, and later and partial copies, which count
+ * towards no quorum.
  */
 export function liveCopies(info: LogletInfo): Copy[] {
   const members = liveMembers(info);
   return info.copies.filter(
-    (copy) => members.includes(copy) || (copy.state.later === true && !copy.offline && copy.retired !== true),
+    (copy) =>
+      members.includes(copy) ||
+      ((copy.state.later ?? copy.state.partial) === true && !copy.offline && copy.retired !== true),
   );
+}
+
+/** Returns the tails of the partial copies that answer now. */
+export function partialTails(info: LogletInfo): { serverId: ServerId; localTail: Position }[] {
+  return liveCopies(info)
+    .filter(({ state }) => state.partial === true)
+    .map(({ serverId, state: { localTail } }) => ({ serverId, localTail }));
 }
 
 export function serversOf(copies: readonly Copy[]): Set<ServerId> {

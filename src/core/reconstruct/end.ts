@@ -11,6 +11,7 @@ import {
   isIncomplete,
   isUnsealed,
   liveMembers,
+  partialTails,
   respondersSeal,
   serversOf,
   type UnseenSuccessor,
@@ -158,7 +159,7 @@ function sealedState(tip: LogletInfo): LastLoglet {
     return {
       state: 'unsealable',
       wouldSettle: inferred.wouldSettle,
-      tailAcceptingLoss: tailAcceptingLoss(loglet, answers),
+      tailAcceptingLoss: tailAcceptingLoss(loglet, answers, partialTails(tip)),
     };
   }
   const { tail, committed, repairable, contradiction } = inferred;

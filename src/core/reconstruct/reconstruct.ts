@@ -87,7 +87,7 @@ export function reconstructLog(
     servers: observation.servers,
     chains,
     trims: listTrims(logId, { servers: observation.servers, chains }),
-    damagedServers: damagedServers(observation, merged),
+    damagedServers: damagedServers(observation, logId, merged),
     locations,
   };
   const { repository } = observation;
@@ -167,14 +167,20 @@ const logsAmong = once(
   (loglets: readonly LogletState[]) => new Set(loglets.map(({ descriptor }) => descriptor.logId)),
 );
 
-/** A server with a record that cannot be read or cannot be validated may hold an unseen successor. */
-function damagedServers(observation: Observation, merged: MergedLoglets): Set<ServerId> {
+/**
+ * A server with a record that cannot be read or cannot be validated may hold an unseen successor. So may a
+ * server with a partial copy that looks like an orphan, because its activation may have been lost.
+ */
+function damagedServers(observation: Observation, logId: LogId, merged: MergedLoglets): Set<ServerId> {
   const undecidable = new Set(merged.undecidable);
   const holdsUndecidable = (loglets: readonly LogletState[]) =>
     undecidable.size > 0 && loglets.some((state) => undecidable.has(state.descriptor.logletId));
+  const mayHaveLostMark = ({ partial, activatedAt, descriptor }: LogletState) =>
+    partial === true && activatedAt === undefined && descriptor.logId === logId;
   const damaged = observation.servers.filter(
     ({ answer }) =>
-      answer.kind === 'answered' && (answer.damaged.length > 0 || holdsUndecidable(answer.loglets)),
+      answer.kind === 'answered' &&
+      (answer.damaged.length > 0 || holdsUndecidable(answer.loglets) || answer.loglets.some(mayHaveLostMark)),
   );
   return new Set(damaged.map((server) => server.serverId));
 }

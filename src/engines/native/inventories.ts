@@ -60,8 +60,9 @@ async function collect(
     else if (item.item === 'end') isWhole = true;
     else if (item.item === 'log') trims.push(item.trim);
     else if (item.item === 'damaged') {
-      const { item: _, ...record } = item;
-      damaged.push(record);
+      const { item: _, known, ...record } = item;
+      if (known !== undefined && isSound(known, clusterId)) loglets.push({ ...known, partial: true });
+      else damaged.push(record);
     } else if (item.item === 'loglet') {
       const { descriptor, descriptorDigest } = item.state;
       if (isSound(item.state, clusterId)) loglets.push(item.state);

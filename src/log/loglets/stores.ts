@@ -262,6 +262,15 @@ function only(results: readonly { readonly answer: Answer<LogletState> }[]): Ans
   return first.answer;
 }
 
+/** Returns the tails of the members that refused because their copies are partial. */
+export function partialTails({ replies }: Responses): { serverId: ServerId; localTail: Position }[] {
+  return replies.flatMap((reply) =>
+    reply.kind === 'no' && reply.refusal.code === 'corrupt' && reply.refusal.position > 0n
+      ? { serverId: reply.serverId, localTail: reply.refusal.position }
+      : [],
+  );
+}
+
 /** Asks these servers for their state of a loglet, whether or not they are in its nodeset. */
 export function askStates(servers: Servers, ids: Iterable<ServerId>, logletId: LogletId) {
   return askAll(servers, ids, async (server) => only(await server.states([logletId])));

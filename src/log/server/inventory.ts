@@ -9,7 +9,14 @@ import type { InventoryItem, LogServer } from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';
 import type { QuarantineItem } from '../wire/logServer.ts';
 import { assertExists, stateOf } from './machine/commands.ts';
-import { type CheckedRecord, intactEntry, type LogStore, paged, type View } from './store.ts';
+import {
+  type CheckedRecord,
+  intactEntry,
+  type LogStore,
+  PartialCopyError,
+  paged,
+  type View,
+} from './store.ts';
 
 /**
  * `logId` limits the inventory to one log. With `check`, each loglet's entries are verified before the loglet
@@ -87,6 +94,11 @@ async function* listItems<Loglet>(
 /** A damaged record is reported, never omitted. Any other error is thrown again. */
 export function damagedItem(store: View, logletId: LogletId, error: unknown): InventoryItem {
   if (!isPortError(error, 'corrupt')) throw error;
+  const known = error instanceof PartialCopyError && ignoreCorruption(() => stateOf(store, error.record));
+  if (known) {
+    const { partial: _, ...state } = known;
+    return { item: 'damaged', logletId, detail: error.message, known: state };
+  }
   // The descriptor's digest is in a record of its own, which may be intact.
   const descriptorDigest = ignoreCorruption(() => store.loglet(logletId))?.descriptorDigest;
   return { item: 'damaged', logletId, detail: error.message, ...omitUndefined({ descriptorDigest }) };

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { DrError } from '../../core/errors.ts';
 import { makeDirectory } from '../../system/durableFile.ts';
 import { createFile, errorCode } from '../../system/files.ts';
-import { identifySelf, isAlive, type ProcessIdentity } from '../../system/processes.ts';
+import { identifySelf, isAliveIn, type ProcessIdentity } from '../../system/processes.ts';
 
 /**
  * The lock consists of numbered files. The highest-numbered file names the holder, or says that the lock is
@@ -34,7 +34,11 @@ export async function acquireLock(directory: string, runId: string): Promise<{ r
         message:
           `Run ${held.runId} (process ${held.process.pid} on ${held.process.host}) is ` +
           'applying changes to this cluster. Nothing was done.',
-        hint: `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.`,
+        hint:
+          `Wait for it to finish, or inspect it with \`vlog-dr runs show ${held.runId}\`.` +
+          (held.process.host === holder.process.host
+            ? ''
+            : ` A process on another host cannot be checked. If it has ended, delete the directory ${directory}.`),
         context: { runId: held.runId, pid: held.process.pid, host: held.process.host },
       });
     const mine = top + 1;
@@ -64,7 +68,7 @@ async function livingHolder(directory: string, number: number): Promise<Holder |
   try {
     const holder = JSON.parse(await readFile(pathOf(directory, number), 'utf8')) as Partial<Holder>;
     if (holder.process === undefined || holder.runId === undefined) return undefined;
-    return (await isAlive(holder.process)) ? (holder as Holder) : undefined;
+    return (await isAliveIn(directory, holder.process)) ? (holder as Holder) : undefined;
   } catch (error) {
     // If the file was removed in the meantime, a higher number exists, and the next check will find it.
     if (errorCode(error) === 'ENOENT' || error instanceof SyntaxError) return undefined;

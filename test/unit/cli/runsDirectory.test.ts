@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, mkdtemp, readdir, readFile, rm, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -138,6 +138,29 @@ test('takes over the lock when another process has reused the pid of the dead ho
 
 test('assumes that a process on another machine is alive', async () => {
   expect(await isAlive({ pid: 1, startedAt: 'x', host: 'another-machine' })).toBe(true);
+});
+
+async function lockFromAnotherHost(identity: { startedAt?: string }): Promise<void> {
+  const run = await store().open(head, '{}');
+  unfinished.push(run);
+  const [lock = ''] = await readdir(join(stateDir, 'lock'));
+  const holder = { ...(await identifyProcess(process.pid)), host: 'another-host', ...identity };
+  await writeFile(join(stateDir, 'lock', lock), JSON.stringify({ runId: run.runId, process: holder }));
+}
+
+test('takes over the lock on a disk that was moved from another machine', async ({ skip }) => {
+  const EXT4 = 0xef53;
+  if ((await statfs(stateDir)).type !== EXT4) skip();
+  await lockFromAnotherHost({ startedAt: 'another-boot:1' });
+  await (await store().open(head, '{}')).finish('done');
+});
+
+test('says how to remove the lock of another container, which it cannot check', async () => {
+  await lockFromAnotherHost({});
+  const hint = expect.stringContaining(`delete the directory ${join(stateDir, 'lock')}`);
+  await expect(store().open(head, '{}')).rejects.toMatchObject({ code: 'E_LOCKED', hint });
+  await rm(join(stateDir, 'lock'), { recursive: true });
+  await (await store().open(head, '{}')).finish('done');
 });
 
 test('drops a truncated last line on resume and leaves a valid journal', async () => {

@@ -6,12 +6,13 @@ import { describeGeneration, type Generation } from '../../generation.ts';
 import type { ServerId } from '../../ids.ts';
 import { isEnsemble, storeTraits } from '../../logletKinds.ts';
 import type { DamagedRecord } from '../../logletState.ts';
-import { logsText } from '../../logNames.ts';
+import { listed, logsText } from '../../logNames.ts';
 import { storesNamed, storesRetired } from '../../membership.ts';
+import { partialTails, respondersSeal } from '../../reconstruct/candidates.ts';
 import { plural } from '../../text.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
 import type { Check } from '../finding.ts';
-import { eachServer } from './each.ts';
+import { eachLog, eachServer } from './each.ts';
 
 /** Reports a server that missed a recovery. Until it is fenced, the old control plane can still use it. */
 const serverStale = eachServer(({ server, state }, { generation }) => {
@@ -116,6 +117,28 @@ const recordsDamaged: Check = (state) => {
   });
 };
 
+/** Reports the copies that were open when their store lost its journal. */
+const copiesPartial = eachLog(({ logId, register, rebuilt }) => {
+  const { path } = rebuilt.branching;
+  return path.flatMap((info) => {
+    const serverIds = partialTails(info).map(({ serverId }) => serverId);
+    if (serverIds.length === 0) return [];
+    const isLast = info === path.at(-1);
+    const cure = isLast ? nextCommand('reconfigure', logId) : nextCommand('repair');
+    return {
+      code: 'RECORDS_DAMAGED',
+      logletId: info.logletId,
+      serverIds,
+      // An unsealable loglet and a missing register have findings of their own, whose advice comes first.
+      next: register === undefined || (isLast && !respondersSeal(info)) ? null : cure,
+      message:
+        `Segment ${info.index} of log ${logId} may lack its newest entries on ${listed(serverIds)}, because the ` +
+        'append journal was damaged or missing there. The remaining entries are served, but count toward no ' +
+        'quorum. Once the segment has ended, a repair completes it. Do not format the store.',
+    };
+  });
+});
+
 /**
  * A copy that is unusable until its descriptor is repaired, and the servers that hold the same descriptor.
  */
@@ -191,6 +214,7 @@ export const serverChecks: readonly Check[] = [
   ensembleSplit,
   ensembleDegraded,
   recordsDamaged,
+  copiesPartial,
   diskFilling,
   wrongCluster,
 ];

@@ -103,6 +103,7 @@ const copyAbsent = eachLog(({ logId, register, last }, state) => {
 function answersWithout({ servers }: ClusterState, serverId: ServerId, { info }: LastLoglet): boolean {
   const view = servers.get(serverId);
   if (view?.state !== 'ok' || view.server.answer.kind !== 'answered') return false;
+  if (info.copies.some((copy) => copy.serverId === serverId && copy.state.partial)) return false;
   return view.server.answer.damaged.every(({ logletId }) => logletId !== info.logletId);
 }
 

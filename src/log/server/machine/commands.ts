@@ -1,7 +1,7 @@
 import type { Entry } from '../../../core/chain.ts';
 import type { Frozen } from '../../../core/codec/common.ts';
 import type { Descriptor } from '../../../core/descriptor.ts';
-import { ignoreCorruption, PortError } from '../../../core/errors.ts';
+import { isPortError, PortError } from '../../../core/errors.ts';
 import {
   compareGenerations,
   FIRST_GENERATION,
@@ -12,7 +12,14 @@ import type { LogletId, Position } from '../../../core/ids.ts';
 import type { LogletState, LogTrim } from '../../../core/logletState.ts';
 import type { Answer, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
 import type { JsonBody } from '../../wire/logServer.ts';
-import type { CheckedRecord, LogletRecord, ServerRecord, View, Write } from '../store.ts';
+import {
+  type CheckedRecord,
+  type LogletRecord,
+  PartialCopyError,
+  type ServerRecord,
+  type View,
+  type Write,
+} from '../store.ts';
 
 type Called = 'adopt' | 'admit' | 'pledge' | 'retire' | 'provision' | 'provisionCopy' | 'activate' | 'seal';
 
@@ -135,8 +142,14 @@ export function assertExists<T>(record: LogletRecord, descriptor: T | undefined)
  * that loglet only, so that it does not prevent the others from being sealed.
  */
 export function answerFor(logletId: LogletId, answer: () => Answer<LogletState>): SealedLoglet {
-  const corrupt = { ok: false, refusal: { code: 'corrupt', position: 0n } } as const;
-  return { logletId, answer: ignoreCorruption(answer) ?? corrupt };
+  try {
+    return { logletId, answer: answer() };
+  } catch (error) {
+    if (!isPortError(error, 'corrupt')) throw error;
+    // A partial copy is intact below its tail.
+    const position = error instanceof PartialCopyError ? error.record.localTail : 0n;
+    return { logletId, answer: { ok: false, refusal: { code: 'corrupt', position } } };
+  }
 }
 
 export function notProvisioned(logletId: LogletId): Refusal {

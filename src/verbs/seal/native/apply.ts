@@ -14,6 +14,7 @@ import { assertNotAlive } from '../../../engines/native/liveness.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { sealLast } from '../../../log/client/reconfigure/seal.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
+import { partialTails } from '../../../log/loglets/stores.ts';
 import { type Applying, exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import type { LogVerb } from '../../../plans/severalLogs/flow.ts';
@@ -99,14 +100,15 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
   const { chain, segment, place, backedUp } = await observeAgain(input);
   if (hasConsent(plan.given, 'accept-loss') && segment.loss === undefined)
     await assertNotAlive(cluster, segment.nodeset);
-  const { copies } = await openLoglet(segment, cluster.logServers).seal(chain.generation);
-  const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
+  const responses = await openLoglet(segment, cluster.logServers).seal(chain.generation);
+  const partial = partialTails(responses);
+  const answers = responses.copies.map(({ serverId, state }) => tailAnswer(serverId, state));
   const whole = answers.map((answer) => answer.serverId);
   const inferred = inferTail(segment, answers);
   const base = { committed: segment.start, whole, underReplicated: false };
   if (place !== 'last') return { ...base, tail: segment.end ?? plan.tail };
   const endingAt = (tail: Position): SealStep => {
-    const gaps = findGaps(segment, answers, { from: chain.trimPoint, to: tail });
+    const gaps = findGaps(segment, [...answers, ...partial], { from: chain.trimPoint, to: tail });
     return { ...base, tail, ...(gaps.length > 0 && { gaps }) };
   };
   // The chain records the loss, so any client that continues the log starts there, even if the unreachable
@@ -134,14 +136,16 @@ async function seal(input: Applying<SealPlan>): Promise<SealStep> {
         `To resolve this, bring back any of these: ${anyOfText(inferred.wouldSettle)}.`,
       context: { logletId: plan.logletId, wouldSettle: inferred.wouldSettle },
     });
-  assertNoNewLoss(plan, whole);
-  const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers), known);
+  assertNoNewLoss(plan, [...whole, ...partial.map(({ serverId }) => serverId)]);
+  const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers, partial), known);
   return { ...endingAt(lossFrom), lossFrom };
 }
 
 /** The operator accepted a loss only for the servers that were unreachable during planning. */
 function assertNoNewLoss({ members, logletId }: SealPlan, sealedOn: readonly ServerId[]): void {
-  const gone = members.filter(({ id, localTail }) => localTail !== undefined && !sealedOn.includes(id));
+  const gone = members.filter(
+    ({ id, localTail, partialTail }) => (localTail ?? partialTail) !== undefined && !sealedOn.includes(id),
+  );
   if (gone.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
     message:

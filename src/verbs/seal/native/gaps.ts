@@ -24,7 +24,11 @@ export function peerTail({ nodeset }: Segment, answers: readonly TailAnswer[], o
 }
 
 /** After an accepted loss, a loglet may end above the copies of a lagging stripe, or above all its copies. */
-export function findGaps(segment: Segment, answers: readonly TailAnswer[], { from, to }: Span): Gap[] {
+export function findGaps(
+  segment: Segment,
+  answers: readonly Pick<TailAnswer, 'serverId' | 'localTail'>[],
+  { from, to }: Span,
+): Gap[] {
   return storedStripes(segment.nodeset).flatMap((stripe) => {
     const members = new Set(membersOf(segment.nodeset, stripe).map(({ serverId }) => serverId));
     const reached = answers

@@ -1,4 +1,5 @@
 import { type Chain, lastSegment } from '../../../core/chain.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import { toSegment } from '../../../core/descriptor.ts';
 import { canContinue } from '../../../core/ensemble.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
@@ -13,6 +14,7 @@ import { currentRegister } from '../../../engines/native/currentRegister.ts';
 import { observe } from '../../../engines/native/observe.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
+import { partialTails } from '../../../log/loglets/stores.ts';
 import type { SealState } from './plan.ts';
 
 interface SealRequest {
@@ -31,11 +33,13 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
   const found = await chainFor(cluster, request, metaStore.writable);
   const target = await findTarget(cluster, request, found.chain);
   const backedUp = await readBackedUpEnd(cluster, request.logId, target.segment.logletId);
-  const { replies } = await storesOf(target.segment, cluster.logServers).states();
-  const members = replies.map((reply): SealState['members'][number] => {
+  const responses = await storesOf(target.segment, cluster.logServers).states();
+  const partial = new Map(partialTails(responses).map(({ serverId, localTail }) => [serverId, localTail]));
+  const members = responses.replies.map((reply): SealState['members'][number] => {
     const id = reply.serverId;
     if (reply.kind === 'nothing') return { id, state: 'silent' };
-    if (reply.kind === 'no') return { id, state: 'without a copy' };
+    if (reply.kind === 'no')
+      return { id, state: 'without a copy', ...omitUndefined({ partialTail: partial.get(id) }) };
     const { sealed, localTail, tailAtSeal, knownCommitted } = reply.value;
     const state = sealed ? 'sealed' : 'open';
     return { id, state, localTail, knownCommitted, ...(tailAtSeal !== undefined && { tailAtSeal }) };

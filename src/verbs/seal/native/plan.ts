@@ -68,6 +68,8 @@ export const sealPlanSchema = z.strictObject({
       /** For a sealed copy, its tail before any repair. */
       tailAtSeal: positionSchema.exactOptional(),
       knownCommitted: positionSchema.exactOptional(),
+      /** The tail of a partial copy, whose store has lost its journal. It counts toward no quorum. */
+      partialTail: positionSchema.exactOptional(),
     }),
   ),
   sealable: z.boolean(),
@@ -195,6 +197,9 @@ function analyze(state: SealState): Analysis {
       ? []
       : [tailAnswer(id, { localTail, knownCommitted, ...(tailAtSeal !== undefined && { tailAtSeal }) })],
   );
+  const partial = members.flatMap(({ id, partialTail }) =>
+    partialTail === undefined ? [] : [{ serverId: id, localTail: partialTail }],
+  );
   const responders = new Set(answers.map((answer) => answer.serverId));
   const system = quorumSystem(segment.durability, segment.nodeset);
   const sealable = isSealQuorum(system, responders);
@@ -205,13 +210,13 @@ function analyze(state: SealState): Analysis {
   const found =
     inferred.kind === 'tail' && rolledBackTo === undefined
       ? inferred.tail
-      : endAfterLoss(tailAcceptingLoss(segment, answers), known);
+      : endAfterLoss(tailAcceptingLoss(segment, answers, partial), known);
   const tail = endOfSegment(segment) ?? found;
   const gap = inferred.kind === 'tail' ? inferred.contradiction : undefined;
   const isLoss = place === 'last' && (!sealable || rolledBackTo !== undefined || segment.loss !== undefined);
   return {
     answers,
-    gaps: isLoss ? findGaps(segment, answers, { from: chain.trimPoint, to: tail }) : [],
+    gaps: isLoss ? findGaps(segment, [...answers, ...partial], { from: chain.trimPoint, to: tail }) : [],
     backedUp,
     rolledBackTo,
     sealable,
@@ -258,7 +263,9 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
   const detail = metaStore.detail === undefined ? '' : ` (${metaStore.detail})`;
   return listOf(
     analysis.contradiction,
-    analysis.answers.length === 0 && `No reachable server has a copy of loglet ${segment.logletId}.`,
+    analysis.answers.length === 0 &&
+      !hasPartialCopy(state) &&
+      `No reachable server has a copy of loglet ${segment.logletId}.`,
     segment.loss === undefined && describeUnknownEnd(state, analysis),
     needsLossRecord(state, analysis) &&
       !state.canGoOn &&
@@ -276,6 +283,10 @@ function findProblems(state: SealState, analysis: Analysis, consent: SealConsent
   );
 }
 
+function hasPartialCopy({ members }: Pick<SealState, 'members'>): boolean {
+  return members.some(({ partialTail }) => partialTail !== undefined);
+}
+
 function describeUnknownEnd({ segment, members }: SealState, analysis: Analysis): string | undefined {
   const { sealable, rolledBackTo, tail, wouldSettle } = analysis;
   const loglet = `Loglet ${segment.logletId}`;
@@ -285,6 +296,8 @@ function describeUnknownEnd({ segment, members }: SealState, analysis: Analysis)
       'The servers have lost entries, and it is unknown how many more were acknowledged.'
     );
   if (sealable) return undefined;
+  if (hasPartialCopy({ members }) && members.every(({ state }) => state !== 'silent'))
+    return `${loglet} cannot be sealed, because acknowledged entries from ${tail} on may have been lost with a journal.`;
   return members.some(({ state }) => state === 'silent')
     ? `${loglet} cannot be sealed, because some acknowledged entries may exist only on unreachable ` +
         `servers. To resolve this, bring back any of these: ${anyOfText(wouldSettle)}.`
@@ -294,7 +307,9 @@ function describeUnknownEnd({ segment, members }: SealState, analysis: Analysis)
 
 function listAssumptions(state: SealState, analysis: Analysis): string[] {
   if (!needsLossRecord(state, analysis)) return [];
-  const silent = state.members.filter(({ localTail }) => localTail === undefined).map(({ id }) => id);
+  const silent = state.members
+    .filter(({ localTail, partialTail }) => (localTail ?? partialTail) === undefined)
+    .map(({ id }) => id);
   return listOf(
     silent.length > 0 &&
       `${silent.join(', ')} are permanently cut off. ` +

@@ -31,6 +31,8 @@ export function placeText({ place }: Pick<SealPlan, 'place'>): string {
 }
 
 function memberText(member: SealPlan['members'][number]): string {
+  if (member.partialTail !== undefined)
+    return `  ${member.id}  PARTIAL COPY, holds up to ${member.partialTail}`;
   const tail = member.localTail === undefined ? '' : `, holds up to ${member.localTail}`;
   return `  ${member.id}  ${member.state === 'silent' ? 'UNREACHABLE' : member.state.toUpperCase()}${tail}`;
 }

@@ -23,6 +23,7 @@ import type { LogContext } from '../../../../log/client/context.ts';
 import { read } from '../../../../log/client/read.ts';
 import { reconfigure } from '../../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../../log/loglets/kinds.ts';
+import { partialTails } from '../../../../log/loglets/stores.ts';
 import { type Applying, type PlanKind, refuseByDecision, requireArchive } from '../../../../plans/flow.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
@@ -131,7 +132,8 @@ async function assertStillLost(
   const last = lastSegment(chain);
   if (last.logletId !== logletId || last.loss !== undefined) return;
   await assertNotAlive(cluster, last.nodeset);
-  const { copies } = await storesOf(last, cluster.logServers).states();
+  const responses = await storesOf(last, cluster.logServers).states();
+  const { copies } = responses;
   const answering = new Set(copies.map(({ serverId }) => serverId));
   const isSealable = isSealQuorum(quorumSystem(last.durability, last.nodeset), answering);
   const answers = copies.map(({ serverId, state }) => tailAnswer(serverId, state));
@@ -144,7 +146,7 @@ async function assertStillLost(
     if (tail !== undefined && tail <= (missing.at(-1)?.from ?? end)) return;
     throw outOfDate(plan, `loglet ${logletId}, which is now sealed, has taken more entries`);
   }
-  if (isSealable || tailAcceptingLoss(last, answers) > end)
+  if (isSealable || tailAcceptingLoss(last, answers, partialTails(responses)) > end)
     throw outOfDate(
       plan,
       `${[...answering].join(', ')} can be reached again, so fewer entries have to be given up`,

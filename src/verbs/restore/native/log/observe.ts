@@ -11,7 +11,7 @@ import {
 import { barred, runChecks } from '../../../../core/findings/findings.ts';
 import { endedSegments } from '../../../../core/findings/redundancy.ts';
 import type { LogId, LogletId, Position } from '../../../../core/ids.ts';
-import { liveMembers } from '../../../../core/reconstruct/candidates.ts';
+import { liveCopies } from '../../../../core/reconstruct/candidates.ts';
 import { uncoveredInAnyStripe } from '../../../../core/reconstruct/segments.ts';
 import type { DataBackupDeps } from '../../../../engines/native/backupData.ts';
 import { type Cluster, requireRegister } from '../../../../engines/native/cluster.ts';
@@ -115,7 +115,7 @@ function listNeeds(log: LogState & { readonly register: Chain }): Need[] {
     const reached = last?.state === 'unsealable' ? last.tailAcceptingLoss : rolledBackTail(log, segment);
     if (reached === undefined) return [];
     const info = findLoglet(log, segment.logletId);
-    const copies = info === undefined ? [] : liveMembers(info);
+    const copies = info === undefined ? [] : liveCopies(info);
     const answering = new Set(copies.map(({ serverId }) => serverId));
     const missing = reached > from ? uncoveredInAnyStripe({ from, to: reached }, segment, copies) : [];
     const absent = segment.nodeset.map(({ serverId }) => serverId).filter((id) => !answering.has(id));
