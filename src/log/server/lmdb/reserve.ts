@@ -49,8 +49,10 @@ const GROWTH_BYTES = 8 * 1024 * 1024;
 const SMALL_GROWTH_BYTES = 128 * 1024;
 const ZEROS = Buffer.alloc(256 * 1024);
 
-/** The free pages that entries must leave for the branches and records that each commit rewrites. */
+/** The room that entries must leave for other commits, both in the free pages and at the end of the file. */
 const SPARE_FREE_BYTES = 1024 * 1024;
+/** A commit may take the pages for its branches and records from the runs that large entries need. */
+const COMMIT_BYTES = 32 * PAGE_BYTES;
 /** In a longer list of free pages, LMDB may give up its search for a run, and use the end of the file. */
 const SEARCHED_RUNS = 20_000;
 /** The free pages are counted again after this many commits, even if the last count still suffices. */
@@ -108,7 +110,7 @@ export class Reserve {
   committed(entryBytes: number): void {
     if (this.#free === undefined) return;
     this.#free.commitsSince += 1;
-    this.#free.spentBytes += entryBytes;
+    this.#free.spentBytes += entryBytes + COMMIT_BYTES;
   }
 
   room(usedBytes: number): Room | undefined {
@@ -152,9 +154,10 @@ export class Reserve {
   #fitsFreePages(usedBytes: number, { bytes, largest }: Need): boolean {
     const fits = (free: FreeCount): boolean => {
       const pages = Math.ceil(largest / free.pageBytes);
-      const mayUseEnd = pages > 1 && free.runs.length > SEARCHED_RUNS;
-      if (mayUseEnd && usedBytes + bytes + SPARE_FREE_BYTES > this.#knownSize) return false;
-      const wanted = bytes + free.spentBytes;
+      // If LMDB finds no run for a large entry, it uses the end of the file, which must never run out.
+      const atRisk = free.runs.length > SEARCHED_RUNS ? bytes : Math.min(bytes, CONTROL_BYTES / 2);
+      if (pages > 1 && usedBytes + atRisk + SPARE_FREE_BYTES > this.#knownSize) return false;
+      const wanted = bytes + free.spentBytes + COMMIT_BYTES;
       return countUsable(free, pages) >= wanted && countUsable(free, 1) >= wanted + SPARE_FREE_BYTES;
     };
     return fits(this.#countFree(RECOUNT_COMMITS)) || fits(this.#countFree(1));
