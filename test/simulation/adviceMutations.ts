@@ -43,7 +43,8 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
     edits: [
       {
         code: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers, partial), known);',
-        instead: 'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers, partial), chain.trimPoint);',
+        instead:
+          'const lossFrom = endAfterLoss(tailAcceptingLoss(segment, answers, partial), chain.trimPoint);',
       },
     ],
   },
