@@ -23,7 +23,7 @@ export interface Installation {
  * pastes it, so it is one line. It changes no setting and deletes no old file.
  *
  * Everything happens inside the data directory, which may be a mount point. The last rename is the commit:
- * it brings in the new state together with a marker of this run. A script that is interrupted before it starts
+ * it brings in the new state together with a marker of this run. After an earlier interruption, the script starts
  * again from the beginning. A script that finds the marker does nothing, because the member may have voted
  * since, and must never lose its data again.
  */
@@ -36,6 +36,9 @@ export async function installScript(installation: Installation): Promise<string>
     'umask 022',
     `mkdir -p -m 700 "$data" ${LOGS}`,
     'cd "$data"',
+    // The script of a killed run may still be running.
+    'exec 9<.',
+    '! command -v flock >/dev/null || flock 9',
     `[ ! -e ${marker} ] || exit 0`,
     `! grep -F " $(pwd -P)/${state}" /proc/mounts | grep -E "/${state}[ /]" || fail "this mount would hide the new data"`,
     'aside() { old=$1.$run.old; while [ -e "$old" ]; do old=$old.old; done; [ ! -e "$1" ] || mv "$1" "$old"; }',

@@ -1,5 +1,6 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -117,6 +118,25 @@ describe('the script that installs new data', () => {
       const files = ['data/member/db', 'wal/0.wal', 'data/member.RUN.old/db', 'wal/0.wal.RUN.old'];
       expect(await Promise.all(files.map(read))).toEqual(['new\n', 'new\n', 'old', 'old']);
       expect((await readdir(join(dir, 'data'))).sort()).toEqual(['member', 'member.RUN.old']);
+    },
+  );
+
+  test.runIf(process.platform === 'linux')(
+    'waits for the script of a killed run that is still running on the host',
+    async () => {
+      await put('data/member/db', 'old');
+      const earlier = spawn(
+        'flock',
+        [join(dir, 'data'), 'sh', '-c', 'echo locked; sleep 0.3; cp member/db seen'],
+        {
+          cwd: join(dir, 'data'),
+        },
+      );
+      const ended = once(earlier, 'exit');
+      await once(earlier.stdout, 'data');
+      await install();
+      await ended;
+      expect(await read('data/seen')).toBe('old');
     },
   );
 
