@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { stringify } from 'yaml';
 import { readServerStatus } from '../../../src/log/zookeeper/serverStatus.ts';
 import { ZooKeeperSession } from '../../../src/log/zookeeper/session.ts';
-import { output } from '../remote/processes.ts';
+import { output, succeeds } from '../remote/processes.ts';
 import type { SeededRandom } from '../seededRandom.ts';
 import type { Host } from './host.ts';
 import { ZOOKEEPERD } from './lab.ts';
@@ -185,7 +185,13 @@ export function zooKeeperMembers(hosts: readonly Host[], site: Site, { cert, key
     { address }: Host,
     use: (session: ZooKeeperSession) => Promise<T>,
   ): Promise<T> {
-    const session = new ZooKeeperSession({ url: `zk://${address}:2181`, timeoutMs: 20_000 });
+    const tls = {
+      ca: await readFile(cert, 'utf8'),
+      cert: await readFile(cert, 'utf8'),
+      key: await readFile(key, 'utf8'),
+    };
+    const url = `${site.hasTls ? 'zks' : 'zk'}://${address}:${port}`;
+    const session = new ZooKeeperSession({ url, tls, timeoutMs: 20_000 });
     return await use(session).finally(() => session.close());
   }
   return {
@@ -234,8 +240,13 @@ export function zooKeeperMembers(hosts: readonly Host[], site: Site, { cert, key
       await createDirectories(host, site);
       await host.write(`${site.dataDir}/myid`, `${hosts.indexOf(host) + 1}\n`);
     },
-    serves: async ({ address }) =>
-      (await readServerStatus({ host: address, port: 2181 }, { timeoutMs: 2_000 })).state === 'serving',
+    // A new JVM needs seconds for its first TLS handshake, so a member is ready only after a real session.
+    async serves(host) {
+      const { state } = await readServerStatus({ host: host.address, port: 2181 }, { timeoutMs: 2_000 });
+      return (
+        state === 'serving' && (await succeeds(withSession(host, (session) => session.stat('/zookeeper'))))
+      );
+    },
     put: (host, name, value) =>
       withSession(host, async (session) => {
         await session.ensurePath(name);
