@@ -82,8 +82,8 @@ export async function checkRecovery(product: Product, seed: number, recover: Rec
   const dirs = [site.dataDir, site.logDir ?? []].flat();
   const listInodes = async () => {
     const files = (await Promise.all(dirs.map((dir) => listFiles(survivor, dir)))).flat();
-    // etcd deletes its own temporary files.
-    return files.filter((file) => !file.endsWith('.tmp')).map((file) => statSync(file).ino);
+    // etcd deletes its own temporary files, and ZooKeeper rewrites its epochs if it joins a new leader.
+    return files.filter((file) => !/(\.tmp|Epoch)$/.test(file)).map((file) => statSync(file).ino);
   };
   const oldFiles = await listInodes();
   const { code, stdout, stderr } = await recover(cluster, survivor);

@@ -3,6 +3,7 @@ import { join, relative } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
+import { cachedNodes } from '../../../src/engines/restate/observe/identity.ts';
 import { run } from '../../support/hosts/disaster.ts';
 import type { Host } from '../../support/hosts/host.ts';
 import { CHECKOUT, Lab, ROOT } from '../../support/hosts/lab.ts';
@@ -133,9 +134,14 @@ describeWith('hosts', 'Restate nodes on hosts with systemd, sudo and a separate 
       `systemctl kill --signal=KILL restate-server; systemctl stop restate-server; rm -r ${DATA}/n? ${WAL}/*.log`,
     );
     await onAll('systemctl reset-failed; systemctl start restate-server');
-    await eventually('a new cluster', () => isDone(restatectl(sandbox.address('n1'), 'provision')));
-    await onAll(`until ls ${WAL}/*.log; do sleep 0.2; done`);
-    const { runId } = await vlogDr([0], 'empty-nodes', '--apply', '--yes');
+    await sandbox.answers(3);
+    await restatectl(sandbox.address('n1'), 'provision', '--yes');
+    for (const name of sandbox.names)
+      await eventually(`${name} to join`, async () => {
+        return cachedNodes(await sandbox.cluster.observeNode(sandbox.address(name))) !== undefined;
+      });
+    const { runId, ...plan } = await vlogDr([0], 'empty-nodes', '--apply', '--yes');
+    expect(plan, JSON.stringify(plan)).toMatchObject({ applied: true });
     expect(await onAll('systemctl show --property=NRestarts,SubState --value restate-server')).toEqual(
       hosts.map(() => '0\nrunning'),
     );
