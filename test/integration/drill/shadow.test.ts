@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { canonicalJson } from '../../../src/core/canonical.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { validated } from '../../support/inProcess.ts';
 
@@ -59,8 +60,13 @@ describe('drill shadow', () => {
         return Promise.all(paths.sort().map(async (path) => [path, await readFile(path, 'utf8')] as const));
       }),
     );
+    // The order of a state's keys changes when a store moves it from its journal to its database.
+    const states = (await inventories()).map(([url, text]) => {
+      const items = text.trim().split('\n');
+      return [url, canonicalJson(items.map((line) => JSON.parse(line)))] as const;
+    });
     return Object.fromEntries(
-      [...(await inventories()), ...files.flat()].map(([name, text]) => [
+      [...states, ...files.flat()].map(([name, text]) => [
         name,
         createHash('sha256').update(text).digest('hex'),
       ]),
