@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { crc32c } from '@node-rs/crc32';
 
-/** The two facts of etcd's formats that a recovery depends on. Neither has changed since etcd 3.0. */
+/** The two parts of etcd's internal formats that a recovery depends on. */
 
 /**
  * Returns the id, in decimal, of the cluster that `snapshot restore` creates for these members. It is a hash
