@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { AGAIN_ON_ETCD, findSuite, SUITES, TEST_FILES } from './suites.ts';
+import { AGAIN_ON_ETCD, listFiles, SUITES, type Suite } from './suites.ts';
 
 /**
  * Restate also reads its settings from the environment. By default, a node polls for new metadata every ten
@@ -66,10 +66,11 @@ function project(name: string, files: readonly string[], settings: Settings = {}
  * Splits a suite into Vitest projects, by the settings that its files need. Each name starts with the
  * suite's.
  */
-function listProjects(suite: string) {
-  const files = TEST_FILES.filter((file) => findSuite(file) === suite);
-  const under = (directory: string) => files.filter((file) => file.startsWith(directory));
-  const [restate, cloud, builds] = ['integration/restate/', 'integration/cloud/', 'compat/slow/'].map(under);
+function listProjects(suite: Suite) {
+  const files = listFiles(suite);
+  const under = (folder: string) => files.filter((file) => file.startsWith(`${suite}/${folder}/`));
+  const [restate, cloud] = [under('restate'), under('cloud')];
+  const builds = ['upgrade', 'releases', 'install'].includes(suite) ? files : under('releases');
   const special = new Set([...restate, ...cloud, ...builds]);
   const others = files.filter((file) => !special.has(file));
   return [
@@ -104,7 +105,7 @@ export default defineConfig({
     sequence: { sequencer: DrillsFirst },
     globalSetup: ['test/support/s3/globalSetup.ts'],
     setupFiles: ['test/support/stalledRequests.ts'],
-    projects: Object.keys(SUITES).flatMap(listProjects),
+    projects: SUITES.flatMap(listProjects),
   },
 });
 

@@ -1,27 +1,38 @@
-import { access, readdirSync, readFileSync } from 'node:fs';
-import { afterAll } from 'vitest';
+import { readdirSync, readFileSync } from 'node:fs';
+import { afterAll, afterEach } from 'vitest';
 
 /**
- * Reports file system requests that do not complete, because a timeout names only the test that waited. The
- * kernel functions in which the threads sleep distinguish a stalled disk from an idle thread pool.
+ * Fails a test during which a file system request stalls, even if the request completes later. The report is
+ * also printed at once, because a timeout names only the test that waited. The kernel functions in which the
+ * threads sleep distinguish a stalled disk from an idle thread pool.
  */
 
 const CHECK_MS = 30_000;
 const seen = new WeakSet<object>();
+const reports: string[] = [];
 
 const timer = setInterval(() => {
   const pending = process
     ._getActiveRequests()
     .filter((request) => /^FS|Close/.test(request.constructor.name));
   if (pending.some((request) => seen.has(request))) {
-    console.warn(`A file system request has been pending for over ${CHECK_MS} ms. Threads: ${listWaits()}`);
-    // If the thread pool has missed a wake-up, another request makes it continue.
-    access('.', () => {});
+    const report = `A file system request has been pending for over ${CHECK_MS} ms. Threads: ${listWaits()}`;
+    console.warn(report);
+    reports.push(report);
   }
   for (const request of pending) seen.add(request);
 }, CHECK_MS).unref();
 
-afterAll(() => clearInterval(timer));
+afterEach(assertNoStall);
+afterAll(() => {
+  clearInterval(timer);
+  assertNoStall();
+});
+
+function assertNoStall(): void {
+  const [first] = reports.splice(0);
+  if (first !== undefined) throw new Error(first);
+}
 
 function listWaits(): string {
   try {

@@ -12,7 +12,7 @@ import { applied, operationsOn, planned } from '../../support/recovery.ts';
 /*
  * Recoveries killed at each of their calls in turn, and resumed: in virtual time, where thousands of kills
  * take a second. Seal, reconfigure, repair and retire have the same test beside their others;
- * test/integration/faults kills real processes at a few records.
+ * The tests in test/slow/faults kill real processes at a few records.
  */
 
 /** Six entries in three segments; a member of the last loglet is dead, and the MetaStore is lost. */

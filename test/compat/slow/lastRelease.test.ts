@@ -1,5 +1,0 @@
-import { test } from 'vitest';
-import { LAST_RELEASE, upgradeUnderLoad } from '../support/upgrade.ts';
-
-test('a cluster of the last release is upgraded under load and loses nothing', () =>
-  upgradeUnderLoad(LAST_RELEASE, 'file'));

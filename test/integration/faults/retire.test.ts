@@ -1,4 +1,0 @@
-import { COMMANDS } from './commands.ts';
-import { faultsOf } from './table.ts';
-
-faultsOf(COMMANDS.retire, { strikes: 2, servers: 12 });

@@ -1,0 +1,38 @@
+import { describe, expect, test } from 'vitest';
+import {
+  checkRecovery,
+  chooseSeeds,
+  killedAfter,
+  withDriver,
+  withPastedCommands,
+} from '../../support/hosts/recovery.ts';
+import { describeWith } from '../../support/programs.ts';
+
+/** With these settings, planning takes fewer ssh calls than `CHANGES_BEGIN`, and the run at least seven more. */
+const KILLED_SITE = { etcd: { settings: 'flags', survivor: 'runs' }, zookeeper: {} } as const;
+const CHANGES_BEGIN = { etcd: 11, zookeeper: 21 };
+
+describeWith(['hosts', 'etcd', 'zookeeper'], 'force-new-cluster on hosts with systemd', () => {
+  describe.each(['etcd', 'zookeeper'] as const)('%s', (product) => {
+    test.each(chooseSeeds(1))('recovers through ssh, seed %i', async (seed) => {
+      expect(await checkRecovery(product, seed, withDriver)).toMatchObject({
+        hands: 'tool',
+        start: 'survivor',
+      });
+    });
+
+    test.each(chooseSeeds(3))('recovers in a run that is killed and resumed, seed %i', async (seed) => {
+      await checkRecovery(
+        product,
+        seed,
+        killedAfter(CHANGES_BEGIN[product] + (seed % 8), 'resume'),
+        KILLED_SITE[product],
+      );
+    });
+
+    test.each(chooseSeeds(2))('recovers with pasted commands, seed %i', async (seed) => {
+      const result = await checkRecovery(product, seed, withPastedCommands);
+      expect(result).toMatchObject({ hands: 'operator', start: 'survivor' });
+    });
+  });
+});

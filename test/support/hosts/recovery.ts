@@ -1,0 +1,96 @@
+import { statSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFailed, onTestFinished } from 'vitest';
+import type { CliResult } from '../cli.ts';
+import { REMOTE_BIN } from '../remote/processes.ts';
+import { copyByHand, FORCE, listFiles, loseMajority, run, runAndPaste, startWriter } from './disaster.ts';
+import { type Host, until } from './host.ts';
+import { Lab } from './lab.ts';
+import type { Site } from './members.ts';
+import { NativeCluster, type Product } from './nativeCluster.ts';
+
+export type Recover = (cluster: NativeCluster, survivor: Host) => Promise<CliResult>;
+
+/** `HOST_SEEDS=1-20` or `HOST_SEEDS=3,7` replaces the seeds that a test runs by default. */
+export function chooseSeeds(...usual: number[]): number[] {
+  const ranges = process.env.HOST_SEEDS?.split(',').map((range) => range.split('-').map(Number));
+  return (
+    ranges?.flatMap(([from, to = from]) => Array.from({ length: to - from + 1 }, (_, n) => from + n)) ?? usual
+  );
+}
+
+export const withDriver: Recover = (cluster) => run(cluster, FORCE);
+
+export const withPastedCommands: Recover = async (cluster, survivor) => {
+  await cluster.configure('printed');
+  const { site, hosts } = cluster.members;
+  const servesSnapshot = site.survivor === 'runs' && !['init script', 'own unit'].includes(site.settings);
+  const copy = servesSnapshot ? [] : await copyByHand(cluster, survivor);
+  return await runAndPaste(cluster, hosts, [...FORCE, ...copy]);
+};
+
+/**
+ * Kills the command as soon as its `calls`-th ssh call has begun, which may be in the middle of a step and
+ * while other hosts are being changed. Then it resumes the run, or repeats the command.
+ */
+export function killedAfter(calls: number, then: 'resume' | 'repeat'): Recover {
+  return async (cluster) => {
+    const { dir, env } = cluster.lab;
+    const script = `#!/bin/sh
+      echo >>${dir}/calls; [ $(wc -l <${dir}/calls) -lt ${calls} ] || kill -9 $PPID; exec ${REMOTE_BIN}/ssh "$@"`;
+    await mkdir(join(dir, 'bin'));
+    await writeFile(join(dir, 'bin/ssh'), script, { mode: 0o755 });
+    const killed = await run(cluster, FORCE, { env: { PATH: `${dir}/bin:${env.PATH}` } });
+    expect(killed.signal, killed.stderr).toBe('SIGKILL');
+    const [{ runId }] = JSON.parse(await cluster.must('runs', 'list', '--json')).runs.filter(
+      ({ command }) => command === 'force-new-cluster',
+    );
+    return await run(cluster, then === 'resume' ? ['runs', 'resume', runId, '--json'] : FORCE);
+  };
+}
+
+/**
+ * Destroys two of the MetaStore's three hosts while an application appends, and recovers. The recovery is
+ * judged after a reboot of every host, by what the application and the MetaStore's other users find.
+ */
+export async function checkRecovery(product: Product, seed: number, recover: Recover, fixed?: Partial<Site>) {
+  const lab = await Lab.create();
+  onTestFinished(() => lab.destroy());
+  const cluster = await NativeCluster.start(lab, product, seed, fixed);
+  const { members } = cluster;
+  const { hosts, site } = members;
+  onTestFailed(() => console.log(`${product}, seed ${seed}:`, site));
+  const writer = await startWriter(cluster);
+  onTestFinished(() => writer.stop());
+  const survivor = hosts[seed % hosts.length];
+  await writer.progress();
+  await cluster.must('reconfigure', '1', '--apply', '--yes');
+  await members.put(survivor, '/other', `value ${seed}`);
+  await writer.progress();
+
+  await loseMajority(cluster, survivor);
+  await until('the loss of the majority', async () => !(await members.serves(survivor)));
+  const dirs = [site.dataDir, site.logDir ?? []].flat();
+  const listInodes = async () => {
+    const files = (await Promise.all(dirs.map((dir) => listFiles(survivor, dir)))).flat();
+    // etcd deletes its own temporary files, and ZooKeeper rewrites its epochs if it joins a new leader.
+    return files.filter((file) => !/(\.tmp|Epoch)$/.test(file)).map((file) => statSync(file).ino);
+  };
+  const oldFiles = await listInodes();
+  const { code, stdout, stderr } = await recover(cluster, survivor);
+  expect(code, stdout + stderr).toBe(0);
+  const result = JSON.parse(stdout);
+  for (const host of hosts) expect(await members.serves(host), host.name).toBe(true);
+  expect(await listInodes()).toEqual(expect.arrayContaining(oldFiles));
+  await writer.progress();
+  await writer.stop();
+
+  await Promise.all([...hosts, ...cluster.servers].map((host) => host.reboot()));
+  await cluster.untilServing();
+  await cluster.must('reconfigure', '1', '--apply', '--yes');
+  const entries = (await cluster.must('log', 'read', '1')).match(/entry-\d+/g) ?? [];
+  expect(writer.acknowledged.filter((entry) => !entries.includes(entry))).toEqual([]);
+  for (const host of hosts) expect(await members.get(host, '/other')).toBe(`value ${seed}`);
+  return result;
+}
