@@ -123,10 +123,12 @@ export async function createApp(
     },
     openThrowAwayRestate: async (clusterName) => {
       const { startThrowAwayRestate } = await import('./engines/restate/nodes/throwAway.ts');
+      const { restateClusterAt } = await import('./engines/restate/connect.ts');
       return await startThrowAwayRestate({
         dir: await throwAwayDirectory(),
         clusterName,
         clock: context.clock,
+        connect: restateClusterAt,
         defer,
       });
     },

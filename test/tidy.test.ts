@@ -22,6 +22,29 @@ const LAYERS = [
 ];
 
 /**
+ * The layers of `src/engines/restate`, lowest first. The first two files declare the interfaces that every
+ * layer uses, and the last two assemble the layers into a connection.
+ */
+const RESTATE_LAYERS = [
+  'cluster.ts',
+  'context.ts',
+  'format/',
+  'client/',
+  'nodes/',
+  'registers/',
+  'observe/',
+  'moments/',
+  'load/',
+  'archive/',
+  'backup/',
+  'history/',
+  'standby/',
+  'follow/',
+  'restateCluster.ts',
+  'connect.ts',
+];
+
+/**
  * Directories whose code must not use the clock, randomness, files or sockets, with the only packages that
  * each may import.
  */
@@ -115,6 +138,19 @@ test('a file imports only from its own layer and lower ones', () => {
   const upward = files.flatMap((file) =>
     (imports.get(file) ?? [])
       .filter((target) => target.startsWith('src/') && layerOf(target) > layerOf(file))
+      .map((target) => `${file} imports ${target}`),
+  );
+  expect(upward).toEqual([]);
+});
+
+test('a file of the Restate engine belongs to a layer, and imports no higher one', () => {
+  const rank = (file: string): number =>
+    RESTATE_LAYERS.findIndex((layer) => file.startsWith(`src/engines/restate/${layer}`));
+  const own = files.filter((file) => file.startsWith('src/engines/restate/'));
+  expect(own.filter((file) => rank(file) < 0)).toEqual([]);
+  const upward = own.flatMap((file) =>
+    (imports.get(file) ?? [])
+      .filter((target) => rank(target) > rank(file))
       .map((target) => `${file} imports ${target}`),
   );
   expect(upward).toEqual([]);

@@ -4,12 +4,12 @@ import type { LogId } from '../core/ids.ts';
 import { VirtualLog } from '../log/client/virtualLog.ts';
 import type { ChainCache } from '../log/metaStore.ts';
 import type { Repository } from '../repository/repository.ts';
+import type { SnapshotCache } from '../repository/restate/bases/snapshotCache.ts';
 import type { SetBackups } from '../repository/restate/registerSets.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import { type Cluster, clientPorts } from './native/cluster.ts';
-import type { SnapshotCache } from './restate/backup/snapshotCache.ts';
 import type { NodeControl, RestateCluster } from './restate/cluster.ts';
-import type { RestateDeps } from './restate/observe/observe.ts';
+import type { RestateDeps } from './restate/context.ts';
 
 /** A configured cluster, with a driver for each component. No request has been sent yet. */
 export interface Connection {

@@ -15,7 +15,7 @@ import { unlessSigned } from '../repository/signed/keyless.ts';
 import { Semaphore } from '../system/concurrency.ts';
 import type { Clock, Reporter } from '../system/ports.ts';
 import { describeArchive } from './restate/archive/summary.ts';
-import { publishOrigins } from './restate/restore/unlisted.ts';
+import { publishOrigins } from './restate/moments/unlisted.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

@@ -24,7 +24,7 @@ import type { Cluster } from '../engines/native/cluster.ts';
 import { assertOneCluster } from '../engines/native/liveness.ts';
 import type { ExtraEvidence } from '../engines/native/observe.ts';
 import type { RegisterKeep } from '../engines/restate/cluster.ts';
-import type { RestateContext } from '../engines/restate/observe/observe.ts';
+import type { RestateContext } from '../engines/restate/context.ts';
 import type { MetaStore } from '../log/metaStore.ts';
 import type { LogArchive } from '../repository/native/data/logArchive.ts';
 import { isPassedStep, upgradeStepResult } from './earlierPlans.ts';

@@ -3,7 +3,7 @@ import { DrError, ignorePortError } from '../../src/core/errors.ts';
 import { RULES, SCHEMA } from '../../src/core/restate/values.ts';
 import { setBackupDeps } from '../../src/engines/backups.ts';
 import { decodeValue, formatJson } from '../../src/engines/restate/format/flexbuffers.ts';
-import { readRecords } from '../../src/engines/restate/restore/source.ts';
+import { readRecords } from '../../src/engines/restate/moments/source.ts';
 import type { Base } from '../../src/repository/restate/bases/format.ts';
 import { RecordArchive } from '../../src/repository/restate/records/recordArchive.ts';
 import { openSource } from '../../src/verbs/restore/restate/repository/load.ts';

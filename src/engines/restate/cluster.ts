@@ -18,7 +18,14 @@ import type { SignOfLife } from '../../core/restate/signsOfLife.ts';
 import type { Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import type { HostedServer } from '../hosts/driver.ts';
-import type { HttpCall } from './client/dialer.ts';
+
+export interface HttpCall {
+  readonly method: 'GET' | 'POST' | 'PATCH';
+  readonly path: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+  readonly timeoutMs: number;
+}
 
 export interface AdminStatus {
   /** The advertised address. */

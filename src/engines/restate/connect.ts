@@ -2,20 +2,20 @@ import type { RestateConfig } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
+import { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import type { RestateConnection } from '../connection.ts';
 import { credentialsIn, etcdOptions } from '../credentials.ts';
 import { openPlatform, type Platform } from '../hosts/open.ts';
 import { type Context, openConfiguredRepository, openRepositoryAt } from '../native/connect.ts';
 import { from } from '../origin.ts';
 import { BackupsWithConfig } from './backup/savedConfig.ts';
-import { SnapshotCache } from './backup/snapshotCache.ts';
 import type { NodeControl, RestateCluster } from './cluster.ts';
 import { decodeChains, decodedOrUndefined } from './format/decode.ts';
 import { DriverNodeControl } from './nodes/driverNodeControl.ts';
 import { LocalNodeControl } from './nodes/local.ts';
+import { EvidenceNodeWatch } from './nodes/nodeWatch.ts';
 import { defaultDataDir, OperatorNodeControl } from './nodes/processControl.ts';
 import { GrpcNodeProbe } from './observe/nodeProbe.ts';
-import { EvidenceNodeWatch } from './observe/nodeWatch.ts';
 import { GrpcRestateCluster } from './restateCluster.ts';
 
 /**

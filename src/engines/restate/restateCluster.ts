@@ -23,6 +23,15 @@ import { RestateClient, type RestateClientOptions } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
 import { readCopy, readDigest } from './client/logServerCalls.ts';
 import {
+  addressesIn,
+  askDefaultFeatures,
+  askFirstAble,
+  observeNode,
+  onceEach,
+  readIdent,
+  withoutFormerAddresses,
+} from './client/nodes.ts';
+import {
   askTables,
   listAliveNodes,
   nodeSettings,
@@ -36,21 +45,12 @@ import {
 } from './client/sql.ts';
 import type { AdminStatus, ExtendRequest, RestateCluster } from './cluster.ts';
 import { formatReplication } from './format/flexbuffers.ts';
+import { readCapabilities } from './load/requirements.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
 import { findSignsOfLife, type LivenessDeps } from './observe/liveness.ts';
-import {
-  addressesIn,
-  askDefaultFeatures,
-  askFirstAble,
-  observeNode,
-  onceEach,
-  readIdent,
-  withoutFormerAddresses,
-} from './observe/nodes.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
 import { askAsClient, type ClientView } from './registers/clientView.ts';
 import { NodeRegisters } from './registers/nodeRegisters.ts';
-import { readCapabilities } from './restore/requirements.ts';
 
 interface RestateClusterOptions extends RestateClientOptions {
   readonly addresses: readonly string[];

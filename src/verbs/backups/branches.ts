@@ -4,7 +4,7 @@ import { setBackupDeps } from '../../engines/backups.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import type { BranchReport } from '../../engines/restate/backup/branchReport.ts';
 import { type SetBackupDeps, theOnlyCluster } from '../../engines/restate/backup/registerSets.ts';
-import { withUnlistedOrigins } from '../../engines/restate/restore/unlisted.ts';
+import { withUnlistedOrigins } from '../../engines/restate/moments/unlisted.ts';
 import { findOnlyTip, listFamily } from '../../repository/restate/bases/branches.ts';
 import type { ArchiveProblem } from '../../repository/restate/records/format.ts';
 import { listRetainedBranches } from '../../repository/restate/records/pruneBranches.ts';

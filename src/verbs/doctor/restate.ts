@@ -6,9 +6,9 @@ import { describeSign, type SignOfLife } from '../../core/restate/signsOfLife.ts
 import { SCHEMA } from '../../core/restate/values.ts';
 import { momentText } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
-import type { ExpectedOwner } from '../../engines/restate/backup/registerSets.ts';
 import { describeUnusable, usableAdmins } from '../../engines/restate/client/adminApi.ts';
 import type { NodeControl, RestateCluster } from '../../engines/restate/cluster.ts';
+import type { ExpectedOwner } from '../../engines/restate/context.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
 import { assertTakesChains } from '../../engines/restate/registers/extend.ts';

@@ -10,7 +10,7 @@ import { toObjectId } from '../../core/restate/objectState.ts';
 import { listOf } from '../../core/text.ts';
 import { setBackupDeps } from '../../engines/backups.ts';
 import { readTimeline, type Timeline, type TimelineEvent } from '../../engines/restate/history/timeline.ts';
-import { describeDamage } from '../../engines/restate/restore/source.ts';
+import { describeDamage } from '../../engines/restate/moments/source.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { App } from '../app.ts';
 import { findClusterAt, formatObject, formatTime, requireRestate, resolveTime } from '../restore/index.ts';

@@ -14,7 +14,7 @@ import { listOf, plural } from '../../core/text.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../engines/restate/format/decode.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
-import { mergeNewest } from '../../engines/restate/observe/observeLogs.ts';
+import { mergeNewest } from '../../engines/restate/registers/cached.ts';
 import { type InitApp, writeConfig } from './write.ts';
 
 /**

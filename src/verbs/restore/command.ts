@@ -6,7 +6,7 @@ import { logId } from '../../core/ids.ts';
 import { dataDeps } from '../../engines/backups.ts';
 import { type Connection, type RestateConnection, restateDeps } from '../../engines/connection.ts';
 import { observePoint } from '../../engines/native/observePoint.ts';
-import { toAbsoluteTime } from '../../engines/restate/restore/relativeTime.ts';
+import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { openPoints, requireNative, restatePoint } from '../../engines/restorePoints.ts';
 import { finishPlan, type PlanApp } from '../../plans/flow.ts';
 import { restoreKind } from './native/log/apply.ts';

@@ -3,7 +3,7 @@ import type { NodeEvidence } from '../../core/restate/evidence.ts';
 import { NODES } from '../../core/restate/values.ts';
 import type { RestateConnection } from '../../engines/connection.ts';
 import { decodeNodes } from '../../engines/restate/format/decode.ts';
-import { type ArchiveMarks, findClusterSigns } from '../../engines/restate/restore/oldCluster.ts';
+import { type ArchiveMarks, findClusterSigns } from '../../engines/restate/load/oldCluster.ts';
 import { readRegister } from '../../engines/restate/standby/state.ts';
 import { waitAtMost } from '../../system/hedge.ts';
 import { withMethods } from '../../system/ports.ts';

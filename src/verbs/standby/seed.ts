@@ -6,17 +6,17 @@ import { PARTITIONS, RULES, SCHEMA } from '../../core/restate/values.ts';
 import { listOf } from '../../core/text.ts';
 import { decodePartitionTable } from '../../engines/restate/format/decode.ts';
 import { decodeOwner } from '../../engines/restate/format/partitionSnapshots.ts';
-import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
-import { isContinued } from '../../engines/restate/restore/candidates.ts';
 import {
   awaitMembers,
   provisionEmpty,
   writeChains,
   writePartitions,
-} from '../../engines/restate/restore/registers.ts';
-import { publishSnapshots, SnapshotDamage, stageSnapshots } from '../../engines/restate/restore/snapshots.ts';
-import { listRegisters, readBase, type Source } from '../../engines/restate/restore/source.ts';
-import { writeUnlisted } from '../../engines/restate/restore/unlisted.ts';
+} from '../../engines/restate/load/registers.ts';
+import { publishSnapshots, SnapshotDamage, stageSnapshots } from '../../engines/restate/load/snapshots.ts';
+import { isContinued } from '../../engines/restate/moments/candidates.ts';
+import { readBase, type Source } from '../../engines/restate/moments/source.ts';
+import { writeUnlisted } from '../../engines/restate/moments/unlisted.ts';
+import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { CutFinder } from '../../engines/restate/standby/cutFinder.ts';
 import { findCurrentCluster } from '../../engines/restate/standby/observe.ts';
 import { Replicator } from '../../engines/restate/standby/replicator.ts';
@@ -29,6 +29,7 @@ import {
 } from '../../engines/restate/standby/state.ts';
 import { Bases } from '../../repository/restate/bases/bases.ts';
 import type { Base } from '../../repository/restate/bases/format.ts';
+import { listRegisters } from '../../repository/restate/bases/format.ts';
 import { HistoryTail } from '../../repository/restate/records/historyTail.ts';
 import { listUncheckedSnapshots } from '../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';

@@ -15,7 +15,7 @@ import {
 } from '../../core/restate/values.ts';
 import { readRegisters } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
-import type { RestateDeps } from '../../engines/restate/observe/observe.ts';
+import type { RestateDeps } from '../../engines/restate/context.ts';
 import { decodeSet } from '../../engines/restate/observe/observeLogs.ts';
 import { extendLike } from '../../engines/restate/registers/extend.ts';
 import { TaskPool } from '../../system/concurrency.ts';

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { SnapshotCache } from '../../../src/engines/restate/backup/snapshotCache.ts';
-import { stageSnapshots } from '../../../src/engines/restate/restore/snapshots.ts';
+import { stageSnapshots } from '../../../src/engines/restate/load/snapshots.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { Bases } from '../../../src/repository/restate/bases/bases.ts';
 import { CHUNK_BYTES } from '../../../src/repository/restate/bases/format.ts';
 import { writeOrigin } from '../../../src/repository/restate/bases/origins.ts';
+import { SnapshotCache } from '../../../src/repository/restate/bases/snapshotCache.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { describeWith } from '../../support/programs.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { replaceValue, typedIn } from '../../../src/cli/typed.ts';
 import type { NodeEvidence } from '../../../src/core/restate/evidence.ts';
-import { toAbsoluteTime } from '../../../src/engines/restate/restore/relativeTime.ts';
+import { toAbsoluteTime } from '../../../src/engines/restate/moments/relativeTime.ts';
 import { parseTime } from '../../../src/verbs/restore/restate/repository/select.ts';
 
 const AT = Date.UTC(2026, 2, 1, 14, 5);

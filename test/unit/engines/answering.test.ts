@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
 import type { RestateClient } from '../../../src/engines/restate/client/client.ts';
-import { answering } from '../../../src/engines/restate/observe/nodes.ts';
+import { answering } from '../../../src/engines/restate/client/nodes.ts';
 import { askAsClient } from '../../../src/engines/restate/registers/clientView.ts';
 
 const IDENT = { status: 'ALIVE', cluster_name: 'c', roles: [], metadata_server_status: 'MEMBER' };

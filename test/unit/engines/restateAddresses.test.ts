@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeEvidence } from '../../../src/core/restate/evidence.ts';
-import { onceEach, withoutFormerAddresses } from '../../../src/engines/restate/observe/nodes.ts';
+import { onceEach, withoutFormerAddresses } from '../../../src/engines/restate/client/nodes.ts';
 import { exists, standingCluster } from '../../support/restate/standingCluster.ts';
 
 /** Nodes advertise `http://n1` and so on. */

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { readMarker } from '../../../src/engines/restate/observe/marker.ts';
+import { readMarker } from '../../../src/engines/restate/nodes/marker.ts';
 
 /**
  * The start of the SST file that holds the storage marker of a Restate 1.6.2 log-server after its second

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { writeUnlisted } from '../../../src/engines/restate/restore/unlisted.ts';
+import { writeUnlisted } from '../../../src/engines/restate/moments/unlisted.ts';
 import { type FollowerPolicy, FollowerRetention } from '../../../src/engines/retention.ts';
 import {
   listRetentionKeys,

@@ -11,8 +11,8 @@ import {
 } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import { type Clock, steadyClock } from '../../../system/ports.ts';
-import type { ExpectedOwner } from '../backup/registerSets.ts';
 import type { RestateCluster } from '../cluster.ts';
+import type { ExpectedOwner } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 
 /** The chains and the nodes of a cluster at one moment. */

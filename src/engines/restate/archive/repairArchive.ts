@@ -6,10 +6,10 @@ import { encodeRecordObject } from '../../../repository/restate/records/format.t
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { Hole } from '../../../repository/restate/records/restorable.ts';
 import { encodeRun } from '../../../repository/restate/records/runs.ts';
-import { recopyChunks } from '../backup/recopyChunks.ts';
 import type { ArchiverDeps } from './archiver.ts';
 import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
 import { emptyExtent, LogTailer } from './logTailer.ts';
+import { recopyChunks } from './recopyChunks.ts';
 
 type RefillDeps = Pick<ArchiverDeps, 'cluster' | 'clock' | 'expected'> & {
   readonly signal?: AbortSignal | undefined;

@@ -11,6 +11,7 @@ import {
   CHUNK_BYTES,
   listFiles,
 } from '../../../repository/restate/bases/format.ts';
+import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import { readSnapshotTime } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
@@ -21,12 +22,12 @@ import { retry } from '../../../system/retry.ts';
 import { RollbackGuard, staleSnapshotError } from '../archive/rollbacks.ts';
 import { ClusterClock } from '../client/clusterClock.ts';
 import type { RestateCluster } from '../cluster.ts';
+import type { ExpectedOwner } from '../context.ts';
 import { decodeSnapshotFiles, type SnapshotFile } from '../format/partitionSnapshots.ts';
+import { publishOrigins } from '../moments/unlisted.ts';
 import { decodeSet } from '../observe/observeLogs.ts';
-import { publishOrigins } from '../restore/unlisted.ts';
-import { readNewest } from './partitionSnapshots.ts';
-import { type ExpectedOwner, takeSet } from './registerSets.ts';
-import type { SnapshotCache } from './snapshotCache.ts';
+import { readNewest } from '../observe/partitionSnapshots.ts';
+import { takeSet } from './registerSets.ts';
 
 export interface BaseDeps {
   readonly cluster: RestateCluster;

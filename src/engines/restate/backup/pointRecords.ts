@@ -7,7 +7,7 @@ import type { StoredRecord } from '../../../core/restate/records.ts';
 import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import type { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
-import { decodeRun, encodeRun } from '../../../repository/restate/records/runs.ts';
+import { encodeRun } from '../../../repository/restate/records/runs.ts';
 import type { RecordAccess } from '../cluster.ts';
 
 /**
@@ -102,19 +102,4 @@ function unreadable(logId: number, lsn: bigint): PortError {
     subject: `restate log ${logId}`,
     message: `no log-server returned record ${lsn}`,
   });
-}
-
-/**
- * Yields a base's own records of one log, one chunk at a time. Throws `E_BAD_DATA` at a missing or damaged
- * chunk.
- */
-export async function* readCopiedRecords(
-  bases: Bases,
-  { records = [] }: BaseLog,
-): AsyncIterable<readonly ArchivedRecord[]> {
-  for (const { from, to, digest } of records) {
-    const chunk = await bases.readChunk(digest);
-    const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-    yield decodeRun({ from, to, bytes });
-  }
 }

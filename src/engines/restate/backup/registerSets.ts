@@ -5,8 +5,9 @@ import { listAnswered } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { idOf, type SetBackups, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { RestateCluster } from '../cluster.ts';
+import type { ExpectedOwner } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
-import { mergeNewest, outdatedStore } from '../observe/observeLogs.ts';
+import { mergeNewest, outdatedStore } from '../registers/cached.ts';
 
 export interface SetBackupDeps {
   readonly cluster: RestateCluster;
@@ -60,12 +61,6 @@ export interface TakenSet {
   readonly set: RegisterSet;
   /** The reason why the registers were not read from the store. */
   readonly because?: string;
-}
-
-/** The cluster that the registers must belong to, according to the configuration. */
-export interface ExpectedOwner {
-  readonly name: string;
-  readonly fingerprint?: bigint;
 }
 
 /** Throws if neither the store nor any cache has the registers, or if they belong to another cluster. */

@@ -4,9 +4,9 @@ import { ignorePortError, messageOf, PortError } from '../../../core/errors.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import type { AdminStatus } from '../cluster.ts';
 import { type Fields, listOf, parseJson, recordIn } from '../format/flexbuffers.ts';
-import { readIdent } from '../observe/nodes.ts';
 import type { RestateClient } from './client.ts';
 import type { Dialer } from './dialer.ts';
+import { readIdent } from './nodes.ts';
 import { askTables } from './sql.ts';
 
 /** The default port of the admin API. */

@@ -10,6 +10,7 @@ import {
 } from '../../../config/restateAddresses.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError, messageOf, PortError } from '../../../core/errors.ts';
+import type { HttpCall } from '../cluster.ts';
 
 /**
  * Supplies the address to dial for an advertised one, such as the local end of a port-forward that it opens.
@@ -36,14 +37,6 @@ export interface Endpoint {
     readonly servername?: string;
     readonly checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined;
   };
-}
-
-export interface HttpCall {
-  readonly method: 'GET' | 'POST' | 'PATCH';
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
-  readonly timeoutMs: number;
 }
 
 /**

@@ -11,8 +11,8 @@ import type {
 import { makeLogletId } from '../../../core/restate/loglets.ts';
 import type { Replication } from '../../../core/restate/values.ts';
 import { parseIncarnation, parseReplication } from '../format/flexbuffers.ts';
-import { answering } from '../observe/nodes.ts';
 import type { RestateClient } from './client.ts';
+import { answering } from './nodes.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 

@@ -9,8 +9,8 @@ import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Random, Reporter } from '../../../system/ports.ts';
 import { backOffMs, pollUntil } from '../../../system/retry.ts';
 import { runTask, type TaskDeps } from '../../follow/loop.ts';
-import { takeContinuedBase } from '../archive/continuedBase.ts';
 import type { BaseDeps } from '../backup/base.ts';
+import { takeContinuedBase } from '../backup/continuedBase.ts';
 import type { RecordFollower } from './recordFollower.ts';
 import { type ContinuedBase, RestoreForecast } from './restoreForecast.ts';
 

@@ -6,7 +6,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateConnection } from '../../connection.ts';
 import { type ClusterView, ClusterWatch } from '../archive/clusterWatch.ts';
 import { emptyExtent, LogTailer } from '../archive/logTailer.ts';
-import { toMilliseconds } from '../restore/scan.ts';
+import { toMilliseconds } from '../moments/scan.ts';
 import { decodeActivity } from './activity.ts';
 
 type Deps = Pick<RestateConnection, 'cluster' | 'clock' | 'config' | 'reporter'>;

@@ -4,7 +4,7 @@ import { type Activity, type Call, CallTracker, type Stamp } from '../../../core
 import { labelObject, type ObjectId } from '../../../core/restate/objectState.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import { toMilliseconds } from '../restore/scan.ts';
+import { toMilliseconds } from '../moments/scan.ts';
 import { decodeActivity } from './activity.ts';
 
 export interface TimelineRequest {

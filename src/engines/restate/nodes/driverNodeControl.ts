@@ -5,9 +5,9 @@ import { pollUntil } from '../../../system/retry.ts';
 import { GRACE_SECONDS, type HostDriver, type HostedServer, type StopMode } from '../../hosts/driver.ts';
 import { waitFor } from '../../hosts/wait.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
-import { readMarker } from '../observe/marker.ts';
-import type { NodeWatch } from '../observe/nodeWatch.ts';
 import { ownDirectory } from './dataLayout.ts';
+import { readMarker } from './marker.ts';
+import type { NodeWatch } from './nodeWatch.ts';
 import { assertAnswers } from './processControl.ts';
 import * as scripts from './scripts.ts';
 

@@ -8,7 +8,6 @@ import type { Clock } from '../../../system/ports.ts';
 import { isProgram, programInPath } from '../../../system/processes.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
-import { readMarker } from '../observe/marker.ts';
 import {
   findSeparateWal,
   listOrEmpty,
@@ -18,6 +17,7 @@ import {
   WAL_FILE,
 } from './dataLayout.ts';
 import { connectTo, findLockHolder } from './localEvidence.ts';
+import { readMarker } from './marker.ts';
 
 /** The subdirectory that holds a node's part of the built-in metadata store. */
 export const METADATA_DIRECTORY = 'replicated-metadata-server';

@@ -4,7 +4,7 @@ import type { NodeEvidence, NodeIdent } from '../../../core/restate/evidence.ts'
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
-import type { RestateContext } from '../observe/observe.ts';
+import type { RestateContext } from '../context.ts';
 
 /** Finds the location of a node that must be stopped and started. */
 export function locateNode(locations: readonly NodeLocation[], name: string): NodeLocation {

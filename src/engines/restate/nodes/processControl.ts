@@ -6,10 +6,10 @@ import type { Clock, Reporter } from '../../../system/ports.ts';
 import { commandsFor, type HostCommands } from '../../hosts/printedCommands.ts';
 import { waitFor } from '../../hosts/wait.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
-import { readMarker } from '../observe/marker.ts';
-import type { NodeWatch } from '../observe/nodeWatch.ts';
 import { CLUSTER_MARK, ownDirectory, PARTITION_STORE_PATTERNS, SET_WAL_ASIDE } from './dataLayout.ts';
 import { METADATA_DIRECTORY } from './local.ts';
+import { readMarker } from './marker.ts';
+import type { NodeWatch } from './nodeWatch.ts';
 
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };

@@ -4,7 +4,6 @@ import { dirname, join, posix } from 'node:path';
 import { shellText } from '../../../core/commandLine.ts';
 import { PortError, refusal } from '../../../core/errors.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
-import { readMarker } from '../observe/marker.ts';
 import {
   CLUSTER_MARK,
   LOG_STORE,
@@ -13,6 +12,7 @@ import {
   SET_WAL_ASIDE,
 } from './dataLayout.ts';
 import { METADATA_DIRECTORY } from './local.ts';
+import { readMarker } from './marker.ts';
 
 /**
  * The POSIX shell scripts that read and change a node's directory on another machine. Names and paths enter

@@ -14,7 +14,6 @@ import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
-import { restateClusterAt } from '../connect.ts';
 import { serverProgram } from './local.ts';
 import { startReaper } from './reaper.ts';
 
@@ -31,6 +30,7 @@ interface Launch {
   readonly dir: string;
   readonly clusterName: string;
   readonly clock: Clock;
+  readonly connect: (address: string, requestTimeoutMs: number) => RestateCluster;
   readonly defer: (cleanUp: () => Promise<void>) => void;
 }
 
@@ -64,7 +64,7 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
     await exited;
   });
   const address = `http://127.0.0.1:${port}`;
-  const cluster = restateClusterAt(address, REQUEST_MS);
+  const cluster = launch.connect(address, REQUEST_MS);
   defer(() => cluster.close());
   const isUp = async (): Promise<boolean> => (await cluster.observeNode(address)).answer.kind === 'answered';
   if (await pollUntil(clock, STARTING, isUp, (up) => up || child.exitCode !== null))

@@ -11,9 +11,9 @@ import { newestCopy } from '../../../core/restate/sets.ts';
 import { type Loglet, PARTITIONS, type PartitionTable } from '../../../core/restate/values.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { type FoundTails, findArchivedTails, type TailSearch } from '../archive/archivedTails.ts';
 import type { RecordAccess, RestateCluster } from '../cluster.ts';
 import { decodeRecord } from '../format/envelope.ts';
+import { type FoundTails, findArchivedTails, type TailSearch } from './archivedTails.ts';
 
 /**
  * Bounds the time and the memory that a plan takes. The logs share it equally, and each log's newest records

@@ -1,11 +1,11 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { RestateClient } from '../client/client.ts';
 import { FabricConnection } from '../client/fabric/connection.ts';
+import { observeNode, readIdent } from '../client/nodes.ts';
 import type { NodeLocation } from '../cluster.ts';
 import { belongsHere, connectTo, readDirectoryUse } from '../nodes/localEvidence.ts';
+import type { NodeProbe, ShutdownListener } from '../nodes/nodeWatch.ts';
 import { cachedNodes } from './identity.ts';
-import { observeNode, readIdent } from './nodes.ts';
-import type { NodeProbe, ShutdownListener } from './nodeWatch.ts';
 
 /** Gathers evidence about a node's process from the network and from local files. */
 export class GrpcNodeProbe implements NodeProbe {

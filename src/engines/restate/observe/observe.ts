@@ -15,31 +15,15 @@ import { EPOCH_PREFIX, type Replication } from '../../../core/restate/values.ts'
 import { judgeAppends } from '../../../core/restate/workingCopies.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
-import type { Repository } from '../../../repository/repository.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { errorCodes, tlsFailure } from '../../../system/network.ts';
-import type { Clock } from '../../../system/ports.ts';
 import type { EtcdRemains } from '../../metastore/survivors.ts';
-import type { SnapshotCache } from '../backup/snapshotCache.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
+import type { RestateDeps } from '../context.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
 import { decodeSet, logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
-
-/** A Restate cluster, and the means to control its nodes. */
-export interface RestateDeps {
-  readonly name: string;
-  readonly fingerprint?: bigint;
-  readonly cluster: RestateCluster;
-  readonly processControl: NodeControl;
-  readonly backups?: SetBackups;
-  /** Restate's own snapshot repository, if the configuration names it. */
-  readonly partitionSnapshots?: Repository;
-  readonly snapshotCache?: SnapshotCache;
-  readonly recoveryTimeObjectiveMs?: number;
-}
 
 /** Evidence that the operator supplies, in addition to what the cluster reports. */
 export interface RestateExtra {
@@ -318,12 +302,6 @@ function cachesOf(nodes: readonly NodeEvidence[], observed: readonly ObservedNod
     const name = observed.find((observed) => observed.address === address)?.name ?? address;
     return [decodeSet('cache', `the cache of ${name}`, answer.caches)];
   });
-}
-
-/** The context of an operation that waits for the cluster. */
-export interface RestateContext {
-  readonly deps: RestateDeps;
-  readonly clock: Clock;
 }
 
 /** Like `cluster.observe`, but also asks the configured nodes that the cluster does not know. */

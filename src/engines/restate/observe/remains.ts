@@ -7,17 +7,12 @@ import type { NodeContents, OtherCluster, Remains } from '../../../core/restate/
 import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
-import type { BackedUp } from '../backup/backedUp.ts';
 import type { NodeLocation } from '../cluster.ts';
+import type { RestateDeps } from '../context.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import type { BackedUp } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
-import {
-  detectStoreKind,
-  isOfAnother,
-  observeAllNodes,
-  observeRestate,
-  type RestateDeps,
-} from './observe.ts';
+import { detectStoreKind, isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
 import { decodeSet, logletsIn } from './observeLogs.ts';
 
 interface Search {

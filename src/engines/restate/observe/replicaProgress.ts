@@ -1,7 +1,7 @@
 import type { ReplicaStatus } from '../../../core/restate/evidence.ts';
 import { findStalledReplicas, type StalledReplica } from '../../../core/restate/workingCopies.ts';
 import { pollUntil } from '../../../system/retry.ts';
-import type { RestateContext } from './observe.ts';
+import type { RestateContext } from '../context.ts';
 
 /**
  * A replica that has just been placed needs a few seconds to open its store, and nodes report their state

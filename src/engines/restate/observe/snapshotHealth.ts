@@ -3,8 +3,8 @@ import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { DrError } from '../../../core/errors.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { readNewest } from '../backup/partitionSnapshots.ts';
 import type { PartitionSnapshot } from '../format/partitionSnapshots.ts';
+import { readNewest } from './partitionSnapshots.ts';
 
 /** Why a new replica of a partition could not start from the snapshot repository. */
 export interface SnapshotDefect {

@@ -5,8 +5,8 @@ import type { LogId } from '../../../core/ids.ts';
 import type { PartitionAnswer } from '../../../core/restate/evidence.ts';
 import { isLeaderKnown } from '../../../core/restate/rebuildPartitions.ts';
 import { pollUntil } from '../../../system/retry.ts';
+import type { RestateContext, RestateDeps } from '../context.ts';
 import { extendHalfSealed } from '../registers/extend.ts';
-import type { RestateContext, RestateDeps } from './observe.ts';
 
 /** Allows time for a sealed log's leader to extend it, and for a node to read the log before it can lead. */
 export const TAIL_MS = 120_000;

@@ -11,8 +11,8 @@ import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateClient } from '../client/client.ts';
+import { addressesIn, answering, observeNode } from '../client/nodes.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
-import { addressesIn, answering, observeNode } from '../observe/nodes.ts';
 import { NodeRegisters, SERVER } from './nodeRegisters.ts';
 
 interface StatusReply {

@@ -11,7 +11,7 @@ import {
 import type { Clock } from '../../../system/ports.ts';
 import type { ExtendRequest, RestateCluster } from '../cluster.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
-import { outdatedStore } from '../observe/observeLogs.ts';
+import { outdatedStore } from './cached.ts';
 
 /**
  * Checks that the store will accept a write to the chains. Restate seals first and writes the chain second,

@@ -12,8 +12,8 @@ import {
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStable } from '../../../log/registerStore.ts';
 import type { RestateClient } from '../client/client.ts';
+import { askFirstAble } from '../client/nodes.ts';
 import { decodePartitionTable } from '../format/decode.ts';
-import { askFirstAble } from '../observe/nodes.ts';
 
 interface VersionedValue {
   readonly version: { readonly value: number } | null;

@@ -3,9 +3,9 @@ import { hold } from '../../../core/restate/inspection.ts';
 import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
+import type { RestateContext } from '../context.ts';
 import { decodeChains } from '../format/decode.ts';
 import { patchChains, patchFreeze } from '../format/encode.ts';
-import type { RestateContext } from '../observe/observe.ts';
 
 const RETRYING = { forMs: 60_000, everyMs: 250 };
 

@@ -7,12 +7,13 @@ import type { RecordContent } from '../../../core/restate/records.ts';
 import { SEED_AGAIN, type StandbyCut, type StandbyLoss } from '../../../core/restate/standby.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { Base } from '../../../repository/restate/bases/format.ts';
+import { listRegisters } from '../../../repository/restate/bases/format.ts';
 import type { HistoryTail } from '../../../repository/restate/records/historyTail.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { decodeRecord } from '../format/envelope.ts';
 import { listDeployments } from '../format/services.ts';
-import { toMilliseconds } from '../restore/scan.ts';
-import { describeDamage, listRegisters, toDamage } from '../restore/source.ts';
+import { toMilliseconds } from '../moments/scan.ts';
+import { describeDamage, toDamage } from '../moments/source.ts';
 
 export type Archived = Pick<HistoryTail, 'history' | 'problems' | 'read'>;
 

@@ -3,9 +3,9 @@ import { epochAbove, guessedVersion, versionAbove } from '../../../core/restate/
 import { FREEZE_REASON } from '../../../core/restate/standby.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import type { RestateContext } from '../context.ts';
 import { decodeEpoch } from '../format/decode.ts';
 import { encodeEpoch } from '../format/encode.ts';
-import type { RestateContext } from '../observe/observe.ts';
 import { requireDecoded } from './state.ts';
 
 const REFRESH_S = 3_600;

@@ -8,11 +8,11 @@ import { FEEDER_GENERATION, hasOwnSegment, SEED_AGAIN } from '../../../core/rest
 import { CHAINS, type Chains, type Loglet } from '../../../core/restate/values.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { ClusterView } from '../archive/clusterWatch.ts';
+import type { RestateContext } from '../context.ts';
 import { decodeChains } from '../format/decode.ts';
 import { patchChains } from '../format/encode.ts';
-import type { RestateContext } from '../observe/observe.ts';
+import { splitBySize } from '../load/records.ts';
 import { patchRegister } from '../registers/patch.ts';
-import { splitBySize } from '../restore/records.ts';
 import { readRegister, requireDecoded } from './state.ts';
 
 export type ReadRecords = (span: Span) => AsyncIterable<readonly ArchivedRecord[]>;

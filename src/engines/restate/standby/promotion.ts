@@ -10,8 +10,8 @@ import {
 import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import { decodeChains } from '../format/decode.ts';
+import { writeServices } from '../load/registers.ts';
 import { rereadEpochs } from '../registers/patch.ts';
-import { writeServices } from '../restore/registers.ts';
 import { raiseEpochs } from './epochs.ts';
 import { describeUnknownLoss } from './observe.ts';
 import { Replicator, watchStandby } from './replicator.ts';

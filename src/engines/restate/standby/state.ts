@@ -13,8 +13,8 @@ import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
-import type { RestateContext } from '../observe/observe.ts';
-import { raise } from '../restore/registers.ts';
+import type { RestateContext } from '../context.ts';
+import { raise } from '../load/registers.ts';
 
 /** The registers that vlog-dr adds to a standby's metadata store. Restate never reads them. */
 

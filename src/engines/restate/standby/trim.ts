@@ -2,7 +2,7 @@ import { ascending, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import type { StandbyState } from '../../../core/restate/standby.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import { readNewest } from '../backup/partitionSnapshots.ts';
+import { readNewest } from '../observe/partitionSnapshots.ts';
 import { watchStandby } from './replicator.ts';
 import type { StandbyContext } from './state.ts';
 

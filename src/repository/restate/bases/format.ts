@@ -1,8 +1,9 @@
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { digestSchema, type Frozen, pointIdSchema, positionSchema } from '../../../core/codec/common.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
 import { decodeSigned } from '../../native/snapshots/format.ts';
-import { registerSchema } from '../registerSet.ts';
+import { decodeRegisters, registerSchema } from '../registerSet.ts';
 
 /** The size of every chunk of a file but the last. S3 accepts the same size for the parts of an upload. */
 export const CHUNK_BYTES = 8 * 1024 * 1024;
@@ -90,4 +91,8 @@ export function decodeBase(bytes: Uint8Array): Decoded<Base> {
 
 export function listFiles({ logs }: Pick<Base, 'logs'>): BaseFile[] {
   return logs.flatMap(({ snapshot }) => snapshot?.files ?? []);
+}
+
+export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterSet {
+  return decodeRegisters(registers);
 }

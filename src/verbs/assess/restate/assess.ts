@@ -12,12 +12,9 @@ import { nodeIdAt } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, type Chains, EPOCH_PREFIX, type Problem } from '../../../core/restate/values.ts';
 import { judgeAppends, listRunning } from '../../../core/restate/workingCopies.ts';
-import {
-  observeRestate,
-  type RestateDeps,
-  type RestateObservation,
-} from '../../../engines/restate/observe/observe.ts';
-import { outdatedStore } from '../../../engines/restate/observe/observeLogs.ts';
+import type { RestateDeps } from '../../../engines/restate/context.ts';
+import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { outdatedStore } from '../../../engines/restate/registers/cached.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { lastTestRestore, newestPoint } from '../restorable.ts';
 import type { Assessment, ReportedFinding } from '../result.ts';

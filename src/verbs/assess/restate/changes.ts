@@ -1,6 +1,7 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import { listAnswered, type NodeIdent, type ReplicaStatus } from '../../../core/restate/evidence.ts';
-import type { RestateContext, RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 
 const POLL_MS = 250;
 

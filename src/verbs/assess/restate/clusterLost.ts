@@ -3,15 +3,16 @@ import type { FindingCode } from '../../../core/findings/finding.ts';
 import { listed, logsText } from '../../../core/logNames.ts';
 import { holdsData, judgeRemains, type LossKind, type Remains } from '../../../core/restate/remains.ts';
 import { listOf, momentText } from '../../../core/text.ts';
+import type { RestateDeps } from '../../../engines/restate/context.ts';
 import {
   type BackedUp,
   listCurrentClusters,
   orUnreadable,
   readBackedUp,
   summarizeBackups,
-} from '../../../engines/restate/backup/backedUp.ts';
+} from '../../../engines/restate/observe/backedUp.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
-import type { RestateDeps, RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { isMarkedLost, observeRemains } from '../../../engines/restate/observe/remains.ts';
 import type { ReportedFinding } from '../result.ts';
 

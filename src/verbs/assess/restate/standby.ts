@@ -8,17 +8,14 @@ import { hasOwnSegment, isFed, SEED_AGAIN } from '../../../core/restate/standby.
 import { judgeStandby, type StandbyAlarm } from '../../../core/restate/standbyHealth.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
 import { momentText } from '../../../core/text.ts';
-import { orUnreadable } from '../../../engines/restate/backup/backedUp.ts';
+import type { RestateContext, RestateDeps } from '../../../engines/restate/context.ts';
 import { describePromotion } from '../../../engines/restate/follow/replacement.ts';
 import { decodeChains, decodedOrUndefined } from '../../../engines/restate/format/decode.ts';
 import { decodeOwner } from '../../../engines/restate/format/partitionSnapshots.ts';
+import { wasSeededAsStandby, withUnlistedOrigins } from '../../../engines/restate/moments/unlisted.ts';
+import { orUnreadable } from '../../../engines/restate/observe/backedUp.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
-import type {
-  RestateContext,
-  RestateDeps,
-  RestateObservation,
-} from '../../../engines/restate/observe/observe.ts';
-import { wasSeededAsStandby, withUnlistedOrigins } from '../../../engines/restate/restore/unlisted.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { observeStandby } from '../../../engines/restate/standby/observe.ts';
 import { readState } from '../../../engines/restate/standby/state.ts';
 import { readOrigin } from '../../../repository/restate/bases/origins.ts';

@@ -1,4 +1,4 @@
-import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/backup/backedUp.ts';
+import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
 import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
 
 export interface RebuildObservation extends RestateObservation {

@@ -12,8 +12,9 @@ import type { Chains, ClusterNode, PartitionTable } from '../../../core/restate/
 import type { StalledReplica } from '../../../core/restate/workingCopies.ts';
 import { listOf } from '../../../core/text.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../engines/restate/cluster.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
-import { detectStoreKind, type RestateContext } from '../../../engines/restate/observe/observe.ts';
+import { detectStoreKind } from '../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../engines/restate/observe/observeLogs.ts';
 import { watchReplicas } from '../../../engines/restate/observe/replicaProgress.ts';
 import { findSnapshotDefects, type SnapshotDefect } from '../../../engines/restate/observe/snapshotHealth.ts';

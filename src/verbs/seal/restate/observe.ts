@@ -5,9 +5,10 @@ import { sameAddress } from '../../../core/restate/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
+import type { RestateDeps } from '../../../engines/restate/context.ts';
 import { assertOneRestateCluster } from '../../../engines/restate/observe/identity.ts';
-import type { RestateDeps } from '../../../engines/restate/observe/observe.ts';
-import { decodeSet, findResponders, outdatedStore } from '../../../engines/restate/observe/observeLogs.ts';
+import { decodeSet, findResponders } from '../../../engines/restate/observe/observeLogs.ts';
+import { outdatedStore } from '../../../engines/restate/registers/cached.ts';
 import type { EndLogState } from './plan.ts';
 
 /** Observes the end of one log, using the metadata store and the reachable log-servers. Changes nothing. */

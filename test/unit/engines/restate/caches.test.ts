@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { SCHEMA } from '../../../../src/core/restate/values.ts';
 import type { RestateClient } from '../../../../src/engines/restate/client/client.ts';
-import { readCaches } from '../../../../src/engines/restate/observe/nodes.ts';
+import { readCaches } from '../../../../src/engines/restate/client/nodes.ts';
 
 /**
  * A node whose schema is in an unknown encoding. Each request sees the next of `versions`, and the last one

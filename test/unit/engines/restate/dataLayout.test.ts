@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LocalNodeControl } from '../../../../src/engines/restate/nodes/local.ts';
+import { readMarker } from '../../../../src/engines/restate/nodes/marker.ts';
 import { OperatorNodeControl } from '../../../../src/engines/restate/nodes/processControl.ts';
-import { readMarker } from '../../../../src/engines/restate/observe/marker.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { realClock } from '../../../support/realClock.ts';
 

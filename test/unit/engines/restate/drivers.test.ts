@@ -8,7 +8,7 @@ import { parseConfigText } from '../../../../src/config/parse.ts';
 import { openPlatform } from '../../../../src/engines/hosts/open.ts';
 import type { NodeLocation } from '../../../../src/engines/restate/cluster.ts';
 import { DriverNodeControl } from '../../../../src/engines/restate/nodes/driverNodeControl.ts';
-import { readMarker } from '../../../../src/engines/restate/observe/marker.ts';
+import { readMarker } from '../../../../src/engines/restate/nodes/marker.ts';
 import { isPrivate } from '../../../../src/engines/signing.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { decodeFacts } from '../../../../src/engines/restate/format/envelope.ts';
-import { Scan } from '../../../../src/engines/restate/restore/scan.ts';
+import { Scan } from '../../../../src/engines/restate/moments/scan.ts';
 import { Bases } from '../../../../src/repository/restate/bases/bases.ts';
 import { encodeChunk, skimChunk } from '../../../../src/repository/restate/records/format.ts';
 import { packRun } from '../../../../src/repository/restate/records/packedRuns.ts';

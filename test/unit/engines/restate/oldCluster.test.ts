@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { judgeSigns } from '../../../../src/core/restate/clusterSigns.ts';
 import type { NodeEvidence } from '../../../../src/core/restate/evidence.ts';
 import { Archiver } from '../../../../src/engines/restate/archive/archiver.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
 import {
   type ArchiveMarks,
   findClusterSigns,
   findQuietArchives,
-} from '../../../../src/engines/restate/restore/oldCluster.ts';
+} from '../../../../src/engines/restate/load/oldCluster.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';

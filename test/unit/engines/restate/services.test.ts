@@ -10,7 +10,7 @@ import {
   formatJson,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { listDeployments, listRulePatterns } from '../../../../src/engines/restate/format/services.ts';
-import { ServiceLedger } from '../../../../src/engines/restate/restore/serviceLedger.ts';
+import { ServiceLedger } from '../../../../src/engines/restate/moments/serviceLedger.ts';
 import { describeServices } from '../../../../src/verbs/restore/restate/repository/servicesText.ts';
 import { type Command, encodeCommand, encodeSchemaRegister } from '../../../model/formats.ts';
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
 import { describeUnconfirmed, findTail } from '../../../../src/engines/restate/observe/tails.ts';
 import { exists, standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';

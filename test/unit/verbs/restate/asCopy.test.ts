@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { Options } from '../../../../src/cli/options.ts';
 import type { FoundSet } from '../../../../src/core/restate/sets.ts';
 import { SCHEMA } from '../../../../src/core/restate/values.ts';
+import type { RestateContext } from '../../../../src/engines/restate/context.ts';
 import {
   decodeValue,
   encodeFlexbuffers,
   formatJson,
 } from '../../../../src/engines/restate/format/flexbuffers.ts';
-import type { RestateContext } from '../../../../src/engines/restate/observe/observe.ts';
-import { isolateRegisters } from '../../../../src/engines/restate/restore/copySchema.ts';
+import { isolateRegisters } from '../../../../src/engines/restate/load/copySchema.ts';
 import {
   assertOwnDestination,
   parseCopyRequest,

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuildSet.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
-import type { RestateDeps } from '../../../../src/engines/restate/observe/observe.ts';
+import type { RestateDeps } from '../../../../src/engines/restate/context.ts';
 import type { DepsFor } from '../../../../src/plans/flow.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../src/repository/restate/registerSets.ts';

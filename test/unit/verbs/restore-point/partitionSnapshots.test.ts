@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { beginWith, isThere, readNewest } from '../../../../src/engines/restate/backup/partitionSnapshots.ts';
+import {
+  beginWith,
+  isThere,
+  readNewest,
+} from '../../../../src/engines/restate/observe/partitionSnapshots.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 
 const listed = (index: number) => ({

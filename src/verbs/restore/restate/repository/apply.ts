@@ -8,20 +8,20 @@ import { causeOf, DrError } from '../../../../core/errors.ts';
 import { toServerId } from '../../../../core/restate/values.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import { restateDeps } from '../../../../engines/connection.ts';
-import { findTail, type LogTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
-import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
+import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
 import {
   awaitMembers,
   provisionEmpty,
   writeChains,
   writePartitions,
-} from '../../../../engines/restate/restore/registers.ts';
-import { followReplay } from '../../../../engines/restate/restore/replay.ts';
+} from '../../../../engines/restate/load/registers.ts';
+import { followReplay } from '../../../../engines/restate/load/replay.ts';
 import {
   publishSnapshots,
   type Staging,
   stageSnapshots,
-} from '../../../../engines/restate/restore/snapshots.ts';
+} from '../../../../engines/restate/load/snapshots.ts';
+import { findTail, type LogTail, TAIL_MS } from '../../../../engines/restate/observe/tails.ts';
 import { nextByDecision, type PlanKind, refuseByDecision } from '../../../../plans/flow.ts';
 import { nodeStep } from '../../../../plans/nodeSteps.ts';
 import type { Draft } from '../../../../plans/plan.ts';

@@ -1,13 +1,13 @@
 import { type Options, usageError } from '../../../../cli/options.ts';
 import { DrError, refusal } from '../../../../core/errors.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
-import type { RestateContext } from '../../../../engines/restate/observe/observe.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
 import {
   type CopyMapping,
   listEndpoints,
   type Mapped,
   withoutPassword,
-} from '../../../../engines/restate/restore/copySchema.ts';
+} from '../../../../engines/restate/load/copySchema.ts';
 import { pollUntil } from '../../../../system/retry.ts';
 
 /**

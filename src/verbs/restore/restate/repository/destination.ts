@@ -1,9 +1,9 @@
 import { attempt, ignorePortError, isPortError } from '../../../../core/errors.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
+import type { RestateDeps } from '../../../../engines/restate/context.ts';
 import { decodeOwner } from '../../../../engines/restate/format/partitionSnapshots.ts';
-import type { RestateDeps } from '../../../../engines/restate/observe/observe.ts';
-import { askNodes } from '../../../../engines/restate/restore/oldCluster.ts';
-import { readUnlisted } from '../../../../engines/restate/restore/unlisted.ts';
+import { askNodes } from '../../../../engines/restate/load/oldCluster.ts';
+import { readUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { readOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { Target } from './plan.ts';

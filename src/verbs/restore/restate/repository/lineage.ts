@@ -1,5 +1,5 @@
 import type { RestateConnection } from '../../../../engines/connection.ts';
-import { withUnlistedOrigins } from '../../../../engines/restate/restore/unlisted.ts';
+import { withUnlistedOrigins } from '../../../../engines/restate/moments/unlisted.ts';
 import { withMethods } from '../../../../system/ports.ts';
 
 /** Lets a restore find the earlier backups of a cluster that was itself restored with read-only keys. */

@@ -4,11 +4,10 @@ import { sumBy } from '../../../../core/compare.ts';
 import { placeOnNewNodes } from '../../../../core/restate/newCluster.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { ClusterNode } from '../../../../core/restate/values.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
 import { encodeNoLeader } from '../../../../engines/restate/format/commands.ts';
-import type { RestateContext } from '../../../../engines/restate/observe/observe.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
-import { refillLoglet } from '../../../../engines/restate/restore/records.ts';
-import type { Layout } from '../../../../engines/restate/restore/registers.ts';
+import { refillLoglet } from '../../../../engines/restate/load/records.ts';
+import type { Layout } from '../../../../engines/restate/load/registers.ts';
 import {
   type Progress,
   readBase,
@@ -16,7 +15,8 @@ import {
   readRegistersAt,
   readRegistersFromBackup,
   type Source,
-} from '../../../../engines/restate/restore/source.ts';
+} from '../../../../engines/restate/moments/source.ts';
+import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';

@@ -4,7 +4,7 @@ import { causeOf, isFailure } from '../../../../core/errors.ts';
 import type { RestoreMeasurement } from '../../../../core/restate/restoreTime.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
-import { WATCH_MS } from '../../../../engines/restate/restore/oldCluster.ts';
+import { WATCH_MS } from '../../../../engines/restate/load/oldCluster.ts';
 import type { PlanKind } from '../../../../plans/flow.ts';
 import { addMeasurement } from '../../../../repository/restate/bases/measurements.ts';
 import { type Clock, steadyClock } from '../../../../system/ports.ts';

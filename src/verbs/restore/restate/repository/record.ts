@@ -1,8 +1,8 @@
 import { attempt, isPortError, reasonOf } from '../../../../core/errors.ts';
 import { saveSet, takeSet } from '../../../../engines/restate/backup/registerSets.ts';
 import { readClusterTime } from '../../../../engines/restate/client/clusterClock.ts';
-import type { RestateContext } from '../../../../engines/restate/observe/observe.ts';
-import { writeUnlisted } from '../../../../engines/restate/restore/unlisted.ts';
+import type { RestateContext } from '../../../../engines/restate/context.ts';
+import { writeUnlisted } from '../../../../engines/restate/moments/unlisted.ts';
 import { writeOrigin } from '../../../../repository/restate/bases/origins.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import type { Reporter } from '../../../../system/ports.ts';

@@ -7,20 +7,20 @@ import type { FoundSet } from '../../../../core/restate/sets.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
 import { theOnlyCluster } from '../../../../engines/restate/backup/registerSets.ts';
-import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import {
   checkPoint,
   findRestorable,
   type Restorable,
   type Search,
   type SearchDeps,
-} from '../../../../engines/restate/restore/cut.ts';
+} from '../../../../engines/restate/moments/cut.ts';
 import {
   countSnapshotBytes,
   type Damage,
   readRegistersAt,
   toDamage,
-} from '../../../../engines/restate/restore/source.ts';
+} from '../../../../engines/restate/moments/source.ts';
+import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
 import { openPoints } from '../../../../engines/restorePoints.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { type Ancestor, listLineage } from '../../../../repository/restate/bases/origins.ts';

@@ -5,15 +5,15 @@ import { makeLogletId, showsExistence } from '../../../../core/restate/loglets.t
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { NodeLocation } from '../../../../engines/restate/cluster.ts';
+import type { RestateDeps } from '../../../../engines/restate/context.ts';
+import { CLAIMED_BY_ANOTHER, readClaim } from '../../../../engines/restate/load/claim.ts';
 import { cachedNodes } from '../../../../engines/restate/observe/identity.ts';
 import {
   detectStoreKind,
   isOfAnother,
   observeAllNodes,
-  type RestateDeps,
 } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
-import { CLAIMED_BY_ANOTHER, readClaim } from '../../../../engines/restate/restore/claim.ts';
 import type { RestoreClusterPlan, Target, TargetNode } from './plan.ts';
 
 type Content = Pick<RestoreClusterPlan, 'source' | 'logs' | 'copy' | 'plannedAt'>;

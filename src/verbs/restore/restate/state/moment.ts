@@ -7,7 +7,7 @@ import type { ObjectId } from '../../../../core/restate/objectState.ts';
 import type { AnyConnection, RestateConnection } from '../../../../engines/connection.ts';
 import { AdminClient } from '../../../../engines/restate/history/adminClient.ts';
 import { listQueuedEdits } from '../../../../engines/restate/history/serviceState.ts';
-import { toAbsoluteTime } from '../../../../engines/restate/restore/relativeTime.ts';
+import { toAbsoluteTime } from '../../../../engines/restate/moments/relativeTime.ts';
 import { restoreReadingOnce } from '../repository/command.ts';
 import { seeingUnlisted } from '../repository/lineage.ts';
 import type { Selection } from '../repository/plan.ts';

@@ -4,15 +4,15 @@ import type { ReplicaStatus } from '../../../../core/restate/evidence.ts';
 import { SCHEMA } from '../../../../core/restate/values.ts';
 import { setBackupDeps } from '../../../../engines/backups.ts';
 import type { RestateConnection } from '../../../../engines/connection.ts';
-import type { ThrowAwayRestate } from '../../../../engines/restate/nodes/throwAway.ts';
 import {
   awaitMembers,
   provisionEmpty,
   writeChains,
   writePartitions,
-} from '../../../../engines/restate/restore/registers.ts';
-import { publishSnapshots, stageSnapshots } from '../../../../engines/restate/restore/snapshots.ts';
-import type { Source } from '../../../../engines/restate/restore/source.ts';
+} from '../../../../engines/restate/load/registers.ts';
+import { publishSnapshots, stageSnapshots } from '../../../../engines/restate/load/snapshots.ts';
+import type { Source } from '../../../../engines/restate/moments/source.ts';
+import type { ThrowAwayRestate } from '../../../../engines/restate/nodes/throwAway.ts';
 import { pollUntil } from '../../../../system/retry.ts';
 import { patienceFor } from '../repository/apply.ts';
 import { layOut, openSource, storeRecords } from '../repository/load.ts';

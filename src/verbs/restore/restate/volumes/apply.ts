@@ -6,7 +6,6 @@ import { registersAtPoint } from '../../../../core/restate/atPoint.ts';
 import { PROVISIONING_ADVICE } from '../../../../core/restate/autoProvision.ts';
 import { CHAINS } from '../../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../../core/text.ts';
-import { beginWith } from '../../../../engines/restate/backup/partitionSnapshots.ts';
 import {
   askForCopies,
   copiesStepSchema,
@@ -23,6 +22,7 @@ import {
   missingStepSchema,
   pollNodes,
 } from '../../../../engines/restate/nodes/nodeControl.ts';
+import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import { describeUnconfirmed, findTail } from '../../../../engines/restate/observe/tails.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
 import { restatePoint } from '../../../../engines/restorePoints.ts';

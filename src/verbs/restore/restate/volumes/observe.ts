@@ -4,16 +4,13 @@ import { standstill } from '../../../../core/restate/atPoint.ts';
 import type { NodeEvidence, OfflineMarker } from '../../../../core/restate/evidence.ts';
 import { sameAddress } from '../../../../core/restate/setEvidence.ts';
 import { type ClusterNode, toServerId } from '../../../../core/restate/values.ts';
-import { isThere } from '../../../../engines/restate/backup/partitionSnapshots.ts';
 import { askForCopies, lackingText } from '../../../../engines/restate/backup/pointCopies.ts';
 import type { NodeControl, NodeLocation } from '../../../../engines/restate/cluster.ts';
+import type { RestateDeps } from '../../../../engines/restate/context.ts';
 import type { PartitionSnapshot } from '../../../../engines/restate/format/partitionSnapshots.ts';
-import {
-  detectStoreKind,
-  isOfAnother,
-  type RestateDeps,
-} from '../../../../engines/restate/observe/observe.ts';
+import { detectStoreKind, isOfAnother } from '../../../../engines/restate/observe/observe.ts';
 import { decodeSet } from '../../../../engines/restate/observe/observeLogs.ts';
+import { isThere } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import type { FoundPoint } from '../../../../engines/restorePoints.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { decodeRegisters } from '../../../../repository/restate/registerSet.ts';

@@ -16,10 +16,10 @@ import {
 } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
+import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
 import { encodeEpoch, patchFeatures, registerValue } from '../format/encode.ts';
 import { identAt, pollNodes } from '../nodes/nodeControl.ts';
-import type { RestateContext } from '../observe/observe.ts';
 import { patchRegister } from '../registers/patch.ts';
 import { claimCluster } from './claim.ts';
 

@@ -2,8 +2,8 @@ import { sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { withProgress } from '../../../system/progress.ts';
-import type { RestateContext } from '../observe/observe.ts';
-import type { Progress } from './source.ts';
+import type { RestateContext } from '../context.ts';
+import type { Progress } from '../moments/source.ts';
 
 interface ReplayedLog {
   readonly logId: LogId;

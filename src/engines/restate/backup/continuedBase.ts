@@ -3,8 +3,8 @@ import { findExtent, type History } from '../../../core/restate/history.ts';
 import type { Base } from '../../../repository/restate/bases/format.ts';
 import { isTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { continuesBase } from '../../../repository/restate/records/restorable.ts';
-import { type BaseDeps, takeBase } from '../backup/base.ts';
-import { RollbackGuard } from './rollbacks.ts';
+import { RollbackGuard } from '../archive/rollbacks.ts';
+import { type BaseDeps, takeBase } from './base.ts';
 
 /**
  * Takes a base, and writes it only if the record archive is still in the history `number` afterwards, and

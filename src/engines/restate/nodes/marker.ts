@@ -14,7 +14,7 @@ import {
   listOrEmpty,
   listStoredPartitions,
   nodeDirectory,
-} from '../nodes/dataLayout.ts';
+} from './dataLayout.ts';
 
 /**
  * Matches the marker that Restate writes once into a new log-store. We search RocksDB's files for it, to

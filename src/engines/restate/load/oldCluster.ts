@@ -9,10 +9,10 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { steadyClock } from '../../../system/ports.ts';
+import type { RestateContext, RestateDeps } from '../context.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { listUnlisted, readUnlisted } from '../moments/unlisted.ts';
 import { cachedNodes } from '../observe/identity.ts';
-import type { RestateContext, RestateDeps } from '../observe/observe.ts';
-import { listUnlisted, readUnlisted } from './unlisted.ts';
 
 /**
  * Looks for signs that the cluster which a restore replaces still runs. Both would call the same deployments.

@@ -2,6 +2,7 @@ import { type ArchivedRecord, findExtent, type History } from '../../../core/res
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseLog } from '../../../repository/restate/bases/format.ts';
+import { listRegisters } from '../../../repository/restate/bases/format.ts';
 import {
   type BaseTimes,
   findHistoryEnd,
@@ -13,7 +14,7 @@ import {
 import { TaskPool } from '../../../system/concurrency.ts';
 import { findLastRegistration } from '../format/services.ts';
 import { toMilliseconds } from './scan.ts';
-import { type Damage, describeDamage, listRegisters, readRecord, type Source, toDamage } from './source.ts';
+import { type Damage, describeDamage, readRecord, type Source, toDamage } from './source.ts';
 
 /** A base from which a moment may be restorable. */
 export type Candidate = {

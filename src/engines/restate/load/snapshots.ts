@@ -4,11 +4,11 @@ import { formatSnapshotId } from '../../../core/restate/invocationId.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { listFileParts } from '../../../repository/restate/bases/fileParts.ts';
 import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
-import type { SnapshotCache } from '../backup/snapshotCache.ts';
 import { encodeAdopted, type PartitionSnapshot, type SnapshotOwner } from '../format/partitionSnapshots.ts';
-import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from './source.ts';
+import { countSnapshotBytes, type Damage, type Progress, type Source, toDamage } from '../moments/source.ts';
 
 /**
  * Puts the snapshots of a base into Restate's snapshot destination, from which new nodes start their

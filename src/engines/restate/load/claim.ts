@@ -1,7 +1,7 @@
 import { DrError } from '../../../core/errors.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateCluster } from '../cluster.ts';
-import type { RestateContext } from '../observe/observe.ts';
+import type { RestateContext } from '../context.ts';
 
 /**
  * An interrupted restore leaves records, deployments and rules that no later restore can replace. A restore

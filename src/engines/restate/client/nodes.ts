@@ -5,9 +5,9 @@ import { attempt, ignorePortError, isPortError, PortError } from '../../../core/
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { listAnswered, type NodeEvidence, type NodeIdent } from '../../../core/restate/evidence.ts';
 import { CHAINS, NODES, PARTITIONS, SCHEMA } from '../../../core/restate/values.ts';
-import { type Call, classifyAccessFailure, type RestateClient } from '../client/client.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { decodeValue, recordIn } from '../format/flexbuffers.ts';
+import { type Call, classifyAccessFailure, type RestateClient } from './client.ts';
 
 interface IdentReply {
   readonly status: string;

@@ -1,14 +1,14 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { attempt, causeOf, isFailure, isPortError, PortError } from '../../../core/errors.ts';
-import { listed, type Repository } from '../../../repository/repository.ts';
-import type { Bases } from '../../../repository/restate/bases/bases.ts';
-import { listFileParts } from '../../../repository/restate/bases/fileParts.ts';
-import { type Base, type BaseFile, listFiles } from '../../../repository/restate/bases/format.ts';
-import { listLineage } from '../../../repository/restate/bases/origins.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
+import { listed, type Repository } from '../../repository.ts';
+import type { Bases } from './bases.ts';
+import { listFileParts } from './fileParts.ts';
+import { type Base, type BaseFile, listFiles } from './format.ts';
+import { listLineage } from './origins.ts';
 
 interface Filling {
   readonly clock: Clock;

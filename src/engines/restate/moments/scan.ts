@@ -5,11 +5,12 @@ import { type ArchivedRecord, findExtent } from '../../../core/restate/history.t
 import { MessageLedger } from '../../../core/restate/messageLedger.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
+import { listRegisters } from '../../../repository/restate/bases/format.ts';
 import type { IndexedSpan } from '../../../repository/restate/records/historyReader.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { decodeFacts } from '../format/envelope.ts';
 import { type InForce, type Pin, ServiceLedger } from './serviceLedger.ts';
-import { listRegisters, type Progress, readRecords, type Source, toDamage } from './source.ts';
+import { type Progress, readRecords, type Source, toDamage } from './source.ts';
 
 /** Where each log ends in a restored cluster. */
 export interface Cut {

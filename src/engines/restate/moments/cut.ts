@@ -1,4 +1,5 @@
 import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
+import { listRegisters } from '../../../repository/restate/bases/format.ts';
 import { findHistoryEnd, findLastRecordTimes } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
@@ -16,7 +17,6 @@ import {
   checkChunks,
   type Damage,
   describeDamage,
-  listRegisters,
   type Progress,
   readBase,
   type Source,

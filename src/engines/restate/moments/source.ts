@@ -5,14 +5,18 @@ import type { ArchivedRecord } from '../../../core/restate/history.ts';
 import type { RecordRef } from '../../../core/restate/services.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import { type BaseRef, type Bases, listChunks } from '../../../repository/restate/bases/bases.ts';
-import { type Base, type BaseLog, listFiles } from '../../../repository/restate/bases/format.ts';
+import {
+  type Base,
+  type BaseLog,
+  listFiles,
+  listRegisters,
+} from '../../../repository/restate/bases/format.ts';
 import { ArchiveDamage, type HistoryReader } from '../../../repository/restate/records/historyReader.ts';
-import { decodeRegisters } from '../../../repository/restate/registerSet.ts';
+import { decodeRun } from '../../../repository/restate/records/runs.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import { withProgress } from '../../../system/progress.ts';
-import { readCopiedRecords } from '../backup/pointRecords.ts';
 import { decodeFacts } from '../format/envelope.ts';
 
 /** The data from which a cluster is restored: a base, and the history of the archive that continues it. */
@@ -123,10 +127,6 @@ export async function checkAllButSnapshots({ bases, base }: Source): Promise<num
   return countSnapshotBytes(base) + sumBy(sizes, (size) => size);
 }
 
-export function listRegisters({ registers }: Pick<Base, 'registers'>): RegisterSet {
-  return decodeRegisters(registers);
-}
-
 /** Returns the base's registers, with the deployments and rules that these records contain. */
 export async function readRegistersAt(source: Source, records: readonly RecordRef[]): Promise<RegisterSet> {
   const { bases, base } = source;
@@ -164,4 +164,19 @@ export async function readRegistersFromBackup(
       registers.set(name, later);
   }
   return registers;
+}
+
+/**
+ * Yields a base's own records of one log, one chunk at a time. Throws `E_BAD_DATA` at a missing or damaged
+ * chunk.
+ */
+export async function* readCopiedRecords(
+  bases: Bases,
+  { records = [] }: BaseLog,
+): AsyncIterable<readonly ArchivedRecord[]> {
+  for (const { from, to, digest } of records) {
+    const chunk = await bases.readChunk(digest);
+    const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
+    yield decodeRun({ from, to, bytes });
+  }
 }
